@@ -116,6 +116,10 @@ bench-backup: ## a backup against etcdctl, and a restore against the last releas
 	tests/install-deps test
 	tests/bench/backup
 
+.PHONY: bench-kubernetes
+bench-kubernetes: ## status, claims list and an eviction with 500 pods and 200 claims, against 50 and 20
+	TWO_NODE_HA_TEST_ALL=1 cargo test -p two-node-ha-agent --lib scale_of -- --nocapture --test-threads=1
+
 .PHONY: bench-repository
 bench-repository: ## a backup of a claim against restic alone (SIZES="1 10", in GiB; needs root, and twice that on the disk)
 	tests/install-deps test

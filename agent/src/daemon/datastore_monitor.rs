@@ -292,13 +292,11 @@ struct SideServices {
 
 /// Timeout for k8sd, which answers from memory.
 const K8SD: Duration = Duration::from_secs(2);
-/// Timeout for the API server. It is asked with kubectl, which alone takes 1.5 s of a small machine's processor, and
-/// more under load.
+/// Timeout for the API server.
 const API: Duration = Duration::from_secs(10);
 /// After this many datastore reads on a new voter, a k8sd that does not answer causes a warning.
 const LATE: u32 = 8;
-/// The API server is first probed after this many datastore reads. It takes a minute or more to start, and running
-/// kubectl earlier would slow that down on a small machine.
+/// The API server is first probed after this many datastore reads. It takes a minute or more to start.
 const API_LATE: u32 = 16;
 
 impl SideServices {

@@ -483,16 +483,28 @@ fn start_workloads(shared: Arc<Shared>, peer: Client) -> Result<(), String> {
     if shared.config.k8s.distribution.has_kubelite {
         let shared = Arc::clone(&shared);
         let run = move || {
-            crate::workloads::idle_leases::run(&shared.config, &shared.paths, &shared.workloads)
+            crate::workloads::idle_leases::run(
+                &shared.config,
+                &shared.workloads,
+                &shared.keepers.view.kubernetes,
+            )
         };
         spawn("leases", run)?;
     }
     let own = Arc::clone(&shared);
     spawn("role-change", move || {
-        crate::workloads::role_change::run(&own.config, &own.workloads)
+        crate::workloads::role_change::run(
+            &own.config,
+            &own.workloads,
+            &own.keepers.view.kubernetes,
+        )
     })?;
-    let run =
-        move || crate::workloads::run(&shared.config, &shared.paths, &shared.workloads, &peer);
+    let own = Arc::clone(&shared);
+    (shared.keepers.view.kubernetes).subscribe(move |change| own.workloads.note_change(change));
+    let run = move || {
+        let source = &shared.keepers.view.kubernetes;
+        crate::workloads::run(&shared.config, &shared.workloads, source, &peer);
+    };
     spawn("workloads", run)
 }
 

@@ -56,7 +56,7 @@ impl Shared {
                 return Ok(Response::Boot { id });
             }
             Order::AwaitTakeover => {
-                let stage = self.await_takeover(runner);
+                let stage = self.await_takeover();
                 return Ok(Response::Takeover { stage });
             }
             Order::Relieve {

@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_command::Runner;
 use two_node_ha_config::times;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::wait;
@@ -16,10 +15,10 @@ const BETWEEN: Duration = Duration::from_secs(2);
 
 impl Shared {
     /// Waits for the end of the takeover. Returns its stage if that takes longer than [`times::RETURN`].
-    pub(super) fn await_takeover(&self, runner: &dyn Runner) -> Option<Stage> {
+    pub(super) fn await_takeover(&self) -> Option<Stage> {
         let mut stage = None;
         let Ok(_) = wait::until(wait::deadline(times::RETURN), BETWEEN, || {
-            stage = self.read_stage(|| self.has_pending_pod(runner));
+            stage = self.read_stage(|| self.has_pending_pod());
             Ok::<_, Infallible>(stage.is_none().then_some(()))
         });
         stage
@@ -45,10 +44,14 @@ impl Shared {
             .or_else(|| find_stage(&with_pending_pod, &self.config).filter(|_| has_pending_pod()))
     }
 
-    fn has_pending_pod(&self, runner: &dyn Runner) -> bool {
+    fn has_pending_pod(&self) -> bool {
         // The peer's shutdown has ended its pods before DRBD has lost it.
         let since = SystemTime::now() - 2 * LONGEST_TAKEOVER;
-        let client = self.workloads.client.get(runner, &self.config, &self.paths);
+        let client = self
+            .keepers
+            .view
+            .kubernetes
+            .get_client(&self.config, &self.paths);
         client.is_ok_and(|api| {
             pod::is_any_coming(&api.within(BETWEEN), since, &self.node).unwrap_or(false)
         })

@@ -17,7 +17,6 @@ use super::health::Health;
 use super::image_lists::Lists;
 use crate::thread::locked;
 use crate::view::{Source, View};
-use crate::workloads::cached_client::CachedClient;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Name {
@@ -106,7 +105,6 @@ pub struct Board {
     disks: Mutex<BTreeMap<VolumeKind, Sighting>>,
     health: Mutex<Health>,
     images: Mutex<Lists>,
-    pub(super) api: CachedClient,
 }
 
 impl Board {

@@ -98,12 +98,7 @@ impl Keeper for Controllers {
 
     fn observe(&mut self, cx: &Context<'_>) -> Result<View, Error> {
         let answers = cx.board.health().does_api_answer() == Some(true);
-        let api = answers.then(|| {
-            cx.board
-                .api
-                .get(cx.outside.runner, cx.config, cx.paths)
-                .ok()
-        });
+        let api = answers.then(|| cx.board.view.kubernetes.watch(cx.config, cx.paths).ok());
         let api = api.flatten().map(|api| api.within(TIMEOUT));
         Ok(self.observe_with(api.as_ref().map(|api| api as &dyn Api), cx))
     }

@@ -25,8 +25,6 @@ use crate::act::Error;
 
 /// How long the API server may take for an answer.
 const ANSWER: Duration = Duration::from_secs(5);
-/// The pause before the kubeconfig is read again after a failure. Each attempt starts kubectl.
-const REREADING: Duration = Duration::from_secs(60);
 /// The pause between two samples of a voter that works and has no peer. Nobody could relieve that voter, and the pods of
 /// a takeover need the processor.
 const WITHOUT_PEER: Duration = Duration::from_secs(9);
@@ -40,8 +38,6 @@ pub struct Fitness {
     /// Whether every part worked in the last sample.
     was_flawless: bool,
     asked: Option<Duration>,
-    client_due: Duration,
-    renewal_due: Duration,
     /// As systemd has last reported them.
     services: Vec<Service>,
     /// When a pod was last evicted here that the peer had evicted before.
@@ -78,28 +74,16 @@ impl Fitness {
                 .chain(check_system_disk(cx)),
         );
         let mut sighting = None;
-        if cx.now >= self.client_due {
-            match cx.board.api.get(runner, cx.config, cx.paths) {
-                Ok(api) => {
-                    let boot = boot::read_id(cx.paths).unwrap_or_default();
-                    let (api, evicted) = (api.within(ANSWER), self.list_evicted_before(cx));
-                    let (flaw, seen) = kubernetes::examine(&api, cx.config, duty, &boot, &evicted);
-                    self.greedy_seen = seen.greedy.as_ref().map(|_| cx.now).or(self.greedy_seen);
-                    flaws.extend(flaw);
-                    sighting = Some(seen);
-                }
-                Err(why) => {
-                    tracing::debug!(why, "the API server is not asked whether this node is fit");
-                    self.client_due = cx.now + REREADING;
-                }
+        match cx.board.view.kubernetes.watch(cx.config, cx.paths) {
+            Ok(api) => {
+                let boot = boot::read_id(cx.paths).unwrap_or_default();
+                let (api, evicted) = (api.within(ANSWER), self.list_evicted_before(cx));
+                let (flaw, seen) = kubernetes::examine(&api, cx.config, duty, &boot, &evicted);
+                self.greedy_seen = seen.greedy.as_ref().map(|_| cx.now).or(self.greedy_seen);
+                flaws.extend(flaw);
+                sighting = Some(seen);
             }
-        }
-        // A kubeconfig may refer to certificates in other files, which may have been replaced.
-        let may_be_stale = flaws.iter().any(|flaw| flaw.part == Part::ApiServer)
-            || sighting.as_ref().is_some_and(|seen| seen.is_refused);
-        if may_be_stale && cx.now >= self.renewal_due {
-            self.renewal_due = cx.now + REREADING;
-            cx.board.api.forget();
+            Err(why) => tracing::debug!(why, "the API server is not asked whether it is fit"),
         }
         // Without them, a service that is starting would lose its excuse.
         if let Ok(services) = cx.read(|view| &view.services, || runs::read(runner, &units)) {

@@ -35,8 +35,6 @@ pub struct Sighting {
     pub api_answers: bool,
     /// The name of this machine's Node, if the configuration has another.
     pub other_name: Option<String>,
-    /// Whether the API server has refused the client's certificate.
-    pub is_refused: bool,
     /// A pod that both nodes have evicted in turn, and what they were short of.
     pub greedy: Option<(String, String)>,
 }

@@ -383,7 +383,7 @@ fn read_thresholds(cx: &Context<'_>) -> Result<DiskThresholds, String> {
         .config
         .this_node()
         .ok_or("this host is neither of the two nodes")?;
-    let api = cx.board.api.get(cx.outside.runner, cx.config, cx.paths)?;
+    let api = cx.board.view.kubernetes.get_client(cx.config, cx.paths)?;
     Ok(kubelet::read_disk_thresholds(&api, node)?)
 }
 

@@ -51,8 +51,8 @@ fn is_applied(runner: &dyn Runner, config: &Config) -> Result<bool, Error> {
 /// Kubernetes need not answer where its word cannot keep the role on the voter.
 fn read_stakes(loss: Loss, cx: &Context<'_>) -> Result<Stakes, Error> {
     let read = || {
-        let api = (cx.board.api)
-            .get(cx.outside.runner, cx.config, cx.paths)
+        let api = (cx.board.view.kubernetes)
+            .get_client(cx.config, cx.paths)
             .map_err(Error::local)?;
         let survey = Survey::read(&api).map_err(Error::local)?;
         Ok(stakes::weigh(&survey, cx.config, loss))

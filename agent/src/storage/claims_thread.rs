@@ -26,7 +26,9 @@ const FAILING: Duration = Duration::from_secs(5);
 pub enum ClaimsMessage {
     /// Something has been mounted or unmounted.
     Mounts,
-    /// The claims, the volumes, the nodes or the voter have changed.
+    /// A claim, a volume, a node or a pod with a claim has changed.
+    Watched,
+    /// The voter has changed, or an order was carried out.
     Changed,
     EndPods(Reply),
 }
@@ -50,12 +52,10 @@ impl StorageState {
     }
 
     pub(super) fn api(&self) -> Result<KubeClient, String> {
-        self.client.get(&System::new(), &self.config, &self.paths)
+        (self.keepers.view.kubernetes).get_client(&self.config, &self.paths)
     }
 
     pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>, peer: &dyn Peer) {
-        // A takeover then need not wait for kubectl.
-        let _ = self.api();
         let (mut last_event, mut failing, mut logged) = (Instant::now(), None, Printed::default());
         let (mut stop, mut has_arrived): (Option<Reply>, _) = (None, false);
         loop {
@@ -69,11 +69,21 @@ impl StorageState {
             let turn = has_api.then(|| {
                 if presence == Presence::Leaving && self.keepers.health().lacks_kubelet {
                     self.end_own_pods()
-                } else {
+                } else if matches!(presence, Presence::Arrived | Presence::Leaving) {
+                    // These end pods for their state, or let Pacemaker unmount.
                     self.take_turn(&self.api()?, peer, presence)
+                } else {
+                    let api = self
+                        .keepers
+                        .view
+                        .kubernetes
+                        .watch(&self.config, &self.paths)?;
+                    self.take_turn(&api, peer, presence)
                 }
             });
-            has_arrived &= !(presence.is_served() && matches!(turn, Some(Ok(_))));
+            // The next turn starts the watches.
+            let is_served_anew = presence == Presence::Arrived && matches!(turn, Some(Ok(_)));
+            has_arrived &= !is_served_anew;
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
                     failure: Some(why),
@@ -94,11 +104,8 @@ impl StorageState {
             report
                 .failure
                 .take_if(|_| failing.is_some_and(|since| since.elapsed() < FAILING));
-            if let Some(why) = &report.failure {
-                self.client.forget();
-                if logged.is_new(why) {
-                    tracing::warn!("serving the claims: {why}");
-                }
+            if let Some(why) = report.failure.as_ref().filter(|why| logged.is_new(why)) {
+                tracing::warn!("serving the claims: {why}");
             }
             let is_waiting = report.is_waiting || failing.is_some();
             if let Some(reply) = stop
@@ -106,7 +113,7 @@ impl StorageState {
             {
                 let _ = reply.send(report.failure.clone().map_or(Ok(()), Err));
             }
-            let pause = if report.is_busy || stop.is_some() {
+            let pause = if report.is_busy || stop.is_some() || is_served_anew {
                 SHORTEST
             } else if report.has_asked_peer {
                 // Each question is a login.
@@ -116,36 +123,40 @@ impl StorageState {
             } else {
                 LONGEST
             };
+            let shortest = match report.has_asked_peer || failing.is_some() {
+                true => 4 * SHORTEST,
+                false => (began.elapsed() * 4).clamp(SHORTEST / 5, 4 * SHORTEST),
+            };
             *locked(&self.report) = report;
-            if self.sleep(messages, pause, seen, &mut stop) {
+            if self.sleep(messages, (shortest, pause), seen, &mut stop) {
                 last_event = Instant::now();
             }
         }
     }
 
-    /// Returns whether something has happened. Most mounts are the kubelet's, and are no event.
+    /// Returns whether something has happened. Most mounts are the kubelet's, and are no event. A watch ends only the
+    /// `shortest` pause, since pods may change all the time.
     fn sleep(
         &self,
         messages: &Receiver<ClaimsMessage>,
-        pause: Duration,
+        (shortest, mut pause): (Duration, Duration),
         seen: Presence,
         stop: &mut Option<Reply>,
     ) -> bool {
-        let (began, mut is_due) = (Instant::now(), false);
-        let left = |is_due| {
-            if is_due {
-                Duration::ZERO
-            } else {
-                pause.saturating_sub(began.elapsed())
-            }
-        };
-        while let Ok(message) = messages.recv_timeout(left(is_due)) {
-            is_due = is_due || !matches!(message, ClaimsMessage::Mounts) || self.presence() != seen;
-            if let ClaimsMessage::EndPods(reply) = message {
-                *stop = Some(reply);
-            }
+        let (began, mut has_happened) = (Instant::now(), false);
+        while let Ok(message) = messages.recv_timeout(pause.saturating_sub(began.elapsed())) {
+            pause = pause.min(match message {
+                ClaimsMessage::Mounts if self.presence() == seen => continue,
+                ClaimsMessage::Watched => shortest,
+                ClaimsMessage::Mounts | ClaimsMessage::Changed => Duration::ZERO,
+                ClaimsMessage::EndPods(reply) => {
+                    *stop = Some(reply);
+                    Duration::ZERO
+                }
+            });
+            has_happened = true;
         }
-        is_due
+        has_happened
     }
 
     pub(super) fn provision<T>(
@@ -208,29 +219,5 @@ impl StorageState {
         }
         report.is_waiting = !placed.ending.is_empty();
         Ok(report)
-    }
-
-    /// Reports each change in a collection while this node is the voter.
-    pub(super) fn watch(&self, collection: &str) {
-        let mut pause = SHORTEST;
-        loop {
-            drop(
-                self.became_voter
-                    .wait_while(locked(&self.is_voter), |is| !*is),
-            );
-            let report = || self.tell(ClaimsMessage::Changed);
-            let has_worked = self
-                .api()
-                .is_ok_and(|api| api.wait_for_change(collection, report).is_ok());
-            pause = if has_worked {
-                SHORTEST
-            } else {
-                LONGEST.min(pause * 2)
-            };
-            if pause == LONGEST {
-                self.client.forget();
-            }
-            std::thread::sleep(pause);
-        }
     }
 }

@@ -16,7 +16,7 @@ mod without_kubelet;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::{Config, Node, Storage, VolumeKind};
@@ -24,8 +24,7 @@ use two_node_ha_drbd::{CopyTracker, Event, Handler};
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
-use two_node_ha_kube::claim::{CLAIMS, VOLUMES};
-use two_node_ha_kube::node::NODES;
+use two_node_ha_kube::watch::{Change, Collection};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::condition::{Condition, Kind};
@@ -35,7 +34,6 @@ use two_node_ha_protocol::storage::{ClaimsOrder, Order, Usage};
 use crate::daemon::trust::CopyTrust;
 use crate::keepers::{Board, Name};
 use crate::thread::{locked, spawn};
-use crate::workloads::cached_client::CachedClient;
 use claims_thread::ClaimsMessage;
 use replica::ReplicaMessage;
 
@@ -73,12 +71,10 @@ pub struct StorageState {
     paths: Paths,
     node: Node,
     peer: String,
-    client: CachedClient,
     claims: Sender<ClaimsMessage>,
     replica: Sender<ReplicaMessage>,
     keepers: Arc<Board>,
     is_voter: Mutex<bool>,
-    became_voter: Condvar,
     report: Mutex<Report>,
     unscheduled: Mutex<conditions::Unscheduled>,
     unready: Mutex<conditions::Unready>,
@@ -133,14 +129,8 @@ pub fn start(
     let [one, two] = [&state; 2].map(Arc::clone);
     spawn("storage-trust", move || one.keep_trust(trust, &replica))?;
     spawn("claims", move || two.serve_claims(&claims, &client))?;
-    for (name, collection) in [
-        ("watch-claims", CLAIMS),
-        ("watch-volumes", VOLUMES),
-        ("watch-nodes", NODES),
-    ] {
-        let state = Arc::clone(&state);
-        spawn(name, move || state.watch(collection))?;
-    }
+    let own = Arc::clone(&state);
+    (keepers.view.kubernetes).subscribe(move |change| own.note_change(change));
     Ok(Some(state))
 }
 
@@ -158,12 +148,10 @@ impl StorageState {
             node: config.this_node()?.clone(),
             peer: config.peer_node()?.name.clone(),
             storage,
-            client: CachedClient::default(),
             claims,
             replica,
             keepers,
             is_voter: Mutex::default(),
-            became_voter: Condvar::new(),
             report: Mutex::default(),
             unscheduled: Mutex::default(),
             unready: Mutex::default(),
@@ -179,6 +167,13 @@ impl StorageState {
         let _ = self.claims.send(message);
     }
 
+    fn note_change(&self, change: Change) {
+        let is_read = change.concerns_claims && change.collection != Collection::Leases;
+        if is_read && *locked(&self.is_voter) {
+            self.tell(ClaimsMessage::Watched);
+        }
+    }
+
     pub fn note_mounts(&self) {
         self.tell(ClaimsMessage::Mounts);
         self.keepers.wake((VolumeKind::Storage, Name::Backup));
@@ -187,7 +182,6 @@ impl StorageState {
     /// Notes whether a voter works on this node.
     pub fn set_voter(&self, is_voter: bool) {
         if std::mem::replace(&mut *locked(&self.is_voter), is_voter) != is_voter {
-            self.became_voter.notify_all();
             self.tell(ClaimsMessage::Changed);
         }
     }

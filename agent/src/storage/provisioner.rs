@@ -124,6 +124,12 @@ impl Provisioner<'_> {
 
     /// A step that fails holds up no other one.
     pub fn take_turn(&self, survey: &Survey) -> Result<Report, String> {
+        let (mut directories, view, mut report) = self.observe(survey)?;
+        let steps = plan(&view);
+        // The watches of claims and volumes keep no order between them (V4).
+        if let Some(api) = self.api.find_unwatched().filter(|_| !steps.is_empty()) {
+            return Provisioner { api, ..*self }.take_turn(&Survey::read_beside(api, Vec::new())?);
+        }
         let class::Classes {
             deleting,
             replaced_for,
@@ -134,9 +140,8 @@ impl Provisioner<'_> {
                 self.storage.class
             );
         }
-        let (mut directories, view, mut report) = self.observe(survey)?;
         let mut refused = Vec::new();
-        for step in plan(&view).iter().take_while(|_| (self.is_served)()) {
+        for step in steps.iter().take_while(|_| (self.is_served)()) {
             let done = self.take(step, &mut directories, &deleting);
             if let ClaimStep::Refuse(claim, _) = step {
                 refused.push(claim.full_name());

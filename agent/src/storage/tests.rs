@@ -1,4 +1,5 @@
 mod claims;
+mod watched;
 mod without_kubelet;
 
 use std::cell::RefCell;
@@ -122,7 +123,11 @@ impl Site {
         })
     }
 
-    fn provision<T>(&self, api: &ScriptedApi<'_>, work: impl FnOnce(&Provisioner<'_>) -> T) -> T {
+    fn provision<T>(
+        &self,
+        api: &dyn two_node_ha_kube::Api,
+        work: impl FnOnce(&Provisioner<'_>) -> T,
+    ) -> T {
         let provisioner = Provisioner {
             api,
             storage: &self.state.storage,

@@ -6,6 +6,7 @@
 pub mod corosync;
 pub mod drbd;
 mod follower;
+pub mod kubernetes;
 pub mod network;
 pub mod pacemaker;
 mod part;
@@ -50,4 +51,5 @@ pub struct View {
     /// With a second cable.
     pub corosync_links: Part<[bool; 2]>,
     pub pacemaker: pacemaker::Readings,
+    pub kubernetes: kubernetes::Kubernetes,
 }

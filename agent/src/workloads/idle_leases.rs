@@ -3,36 +3,28 @@
 
 use std::time::Duration;
 
-use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_kube::{Api, lease};
-use two_node_ha_node::Paths;
 use two_node_ha_planner::workloads::IdleLeases;
 
 use super::state::{Situation, WorkloadState};
+use crate::view::kubernetes::Kubernetes;
 
 /// More than the 2 s after which a leader renews its lease.
 const BETWEEN: Duration = Duration::from_secs(4);
 
-/// Each attempt to read the credentials starts kubectl, which takes a small machine more than a second.
-const WITHOUT_CREDENTIALS: Duration = Duration::from_secs(30);
-
 /// Runs as long as the agent, on both nodes.
-pub fn run(config: &Config, paths: &Paths, state: &WorkloadState) {
+pub fn run(config: &Config, state: &WorkloadState, source: &Kubernetes) {
     let Some(nodes) = config.this_node().zip(config.peer_node()) else {
         return;
     };
-    let (client, mut idle) = (&state.client, IdleLeases::default());
-    let get_client = || client.get(&System::new(), config, paths);
+    let (paths, mut idle) = (&state.paths, IdleLeases::default());
     loop {
         std::thread::sleep(BETWEEN);
-        let looked = match paths.token().exists().then(get_client) {
-            Some(Ok(api)) => look(&api, nodes, state.situation(), &mut idle),
-            Some(Err(why)) => {
-                std::thread::sleep(WITHOUT_CREDENTIALS);
-                Err(why)
-            }
-            None => Err("the services may not run".into()),
+        let looked = match paths.token().exists() {
+            true => (source.watch(config, paths))
+                .and_then(|api| look(&api, nodes, state.situation(), &mut idle)),
+            false => Err("the services may not run".into()),
         };
         if let Err(why) = looked {
             tracing::debug!(why, "the leaders' leases cannot be looked after");
@@ -48,6 +40,11 @@ fn look(
     idle: &mut IdleLeases,
 ) -> Result<(), String> {
     let (leases, others) = lease::list_with_others(api, here, peer)?;
+    // Unlike a watch, a read fails while the datastore stalls, and so begins the count anew.
+    let is_late = leases.iter().any(|lease| lease.idle_for >= BETWEEN);
+    if let Some(server) = api.find_unwatched().filter(|_| is_late) {
+        return look(server, (here, peer), situation, idle);
+    }
     for lease in idle.look(&leases, others, situation.voter && !situation.connected) {
         lease::release(api, &lease)?;
         tracing::info!(
@@ -93,5 +90,24 @@ mod tests {
                     .all(|request| request.ends_with("/kube-scheduler"))
             );
         }
+    }
+
+    #[test]
+    fn a_lease_that_only_a_watch_shows_as_idle_is_not_released() {
+        let config = two_node_ha_planner::world::microk8s_config();
+        let cluster = crate::view::kubernetes::tests::Cluster::start(config.clone());
+        let lease = |name: &str, version: u32| json!({"metadata": {"name": name, "resourceVersion": version.to_string()}, "spec": {"holderIdentity": "haone_1", "renewTime": "2002-01-01T00:00:00Z"}});
+        let (nodes, mut idle) = ((&config.nodes[0], &config.nodes[1]), IdleLeases::default());
+        (cluster.server.lock()).put("leases", &lease("kube-scheduler", 0));
+        for turn in 1..6 {
+            look(&cluster.watch(), nodes, Situation::default(), &mut idle).unwrap();
+            cluster.wait_for_watches(1);
+            cluster.put_unseen("leases", &lease("kube-scheduler", turn));
+            let other = lease(&format!("apiserver-{turn}"), turn);
+            cluster.server.lock().put("leases", &other);
+            cluster.wait_for_change();
+        }
+        let requests = &cluster.server.lock().requests;
+        assert!(requests.iter().all(|one| one.starts_with("GET")));
     }
 }

@@ -1,7 +1,6 @@
 //! Moves the pods of a node that is off. It works beside the planner's machine, and never delays the
 //! voter: a failure is a warning, and is tried again.
 
-pub mod cached_client;
 mod ended_leaders;
 pub mod idle_leases;
 mod ledger_file;

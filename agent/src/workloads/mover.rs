@@ -12,7 +12,9 @@ use two_node_ha_kube::{Api, ApiError, FromCache, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
 use two_node_ha_planner::returning::Stage;
-use two_node_ha_planner::workloads::{Fencings, Lingering, View, Watchdog, WorkloadStep, plan};
+use two_node_ha_planner::workloads::{
+    Fencings, Lingering, Pod, View, Watchdog, WorkloadStep, plan,
+};
 
 use super::reboot::Reboot;
 use super::slow_steps::SlowSteps;
@@ -50,6 +52,7 @@ pub(super) struct Mover<'a> {
     evidence: Option<(String, Instant)>,
     /// Whether the API has not answered since this node became the voter.
     is_taking_over: bool,
+    had_steps: bool,
     tracker: Tracker<'a>,
     lingering: Lingering,
     reboot: Option<Reboot<'a>>,
@@ -74,9 +77,10 @@ impl<'a> Mover<'a> {
             state,
             evidence: None,
             is_taking_over: false,
+            had_steps: false,
             lingering: Lingering::default(),
             reboot: None,
-            slow: SlowSteps::default(),
+            slow: SlowSteps::new(),
             withdrawal: Withdrawal::new(&state.paths, config, peer.address).into(),
             tracker: Tracker::new(&peer.name),
         })
@@ -126,8 +130,9 @@ impl<'a> Mover<'a> {
         self.unless_contact(next)
     }
 
-    pub(super) fn is_failing(&self) -> bool {
-        self.tracker.is_failing()
+    /// Whether the last turn has failed, or has changed something.
+    pub(super) fn is_busy(&self) -> bool {
+        self.had_steps || !self.slow.is_idle() || self.tracker.is_failing()
     }
 
     /// Reads the history after a contact. The sooner that is done, the sooner the next fencing counts.
@@ -187,8 +192,13 @@ impl<'a> Mover<'a> {
                 tracing::debug!(why, "the pods wait until the API server has the datastore");
             }
         }
-        let nodes: Arc<[NodeObject]> = node::list(api)?.into();
-        self.is_taking_over = false;
+        let mut nodes: Arc<[NodeObject]> = node::list(api)?.into();
+        if std::mem::take(&mut self.is_taking_over) && !self.slow.is_idle() {
+            self.slow.renew_patience();
+            self.slow.wait_for(precedes_deletion);
+            self.free_names(api, &nodes);
+            nodes = node::list(api)?.into();
+        }
         let [here, peer] =
             [self.here, self.peer].map(|one| node::find(&nodes, one).map(NodeObject::view));
         let away = self.peer_is_away() && peer.is_some();
@@ -226,6 +236,7 @@ impl<'a> Mover<'a> {
         }
         self.lingering.limit(&mut steps);
         self.tracker.update(&view, &known, now);
+        self.had_steps = !steps.is_empty();
         self.take_all(api, &nodes, &steps, known.fencing().is_some())
             .and(earlier)?;
         power?;
@@ -233,10 +244,7 @@ impl<'a> Mover<'a> {
         self.state.set_report(self.tracker.report());
         let is_moving = self.tracker.is_moving(now);
         Ok(
-            if !steps.is_empty()
-                || !self.slow.is_idle()
-                || is_moving && view.stranded().next().is_some()
-            {
+            if self.is_busy() || is_moving && view.stranded().next().is_some() {
                 Next::Soon
             } else if is_moving {
                 Next::UntilReady
@@ -361,7 +369,7 @@ impl<'a> Mover<'a> {
         Ok((fencings, confirmed.collect()))
     }
 
-    /// Takes the steps. One that a webhook refuses, or keeps waiting, does not hold up the others.
+    /// Takes the steps, several at once. One that a webhook refuses, or keeps waiting, does not hold up the others.
     fn take_all(
         &mut self,
         api: &dyn Api,
@@ -369,29 +377,82 @@ impl<'a> Mover<'a> {
         steps: &[WorkloadStep],
         peer_is_off: bool,
     ) -> Result<(), String> {
-        let mut result = Ok(());
+        use WorkloadStep::{Delete, SetUnready};
+        let select = |is: fn(&&WorkloadStep) -> bool| steps.iter().filter(is).cloned();
+        let first = select(|step| !matches!(step, Delete(_) | SetUnready(_)));
+        self.start_all(api, nodes, first, peer_is_off);
+        // A replacement must not be put on the dead node.
+        self.slow.wait_for(precedes_deletion);
+        let deletions = select(|step| matches!(step, Delete(_)));
+        self.start_all(api, nodes, deletions, peer_is_off);
+        self.free_names(api, nodes);
+        let last = select(|step| matches!(step, SetUnready(_)));
+        self.start_all(api, nodes, last, peer_is_off);
+        self.slow.finish()
+    }
+
+    fn start_all(
+        &mut self,
+        api: &dyn Api,
+        nodes: &Arc<[NodeObject]>,
+        steps: impl IntoIterator<Item = WorkloadStep>,
+        peer_is_off: bool,
+    ) {
         for step in steps {
+            self.slow.wait_for_room();
             let needs_evidence = peer_is_off && !matches!(step, WorkloadStep::Unmark(_));
             if !self.state.situation().voter || needs_evidence && self.state.had_contact() {
                 break;
             }
-            let (nodes, withdrawal, own) = (
-                Arc::clone(nodes),
-                Arc::clone(&self.withdrawal),
-                step.clone(),
-            );
-            result = result.and(self.slow.take(api, step, move |api| {
-                match take(api, &nodes, &withdrawal, &own) {
-                    Err(error) if error.is_outdated() => {
-                        tracing::debug!(%error, "the object has changed");
-                        Ok(())
-                    }
-                    taken => Ok(taken?),
-                }
-            }));
+            let (nodes, withdrawal) = (Arc::clone(nodes), Arc::clone(&self.withdrawal));
+            self.slow.start(api, step, move |api, step| {
+                take(api, &nodes, &withdrawal, step)
+            });
         }
-        result
     }
+
+    /// Deletes the pods that this turn has had terminate. The server's answers stand for a new view of them.
+    fn free_names(&mut self, api: &dyn Api, nodes: &Arc<[NodeObject]>) {
+        let mut view = View {
+            peer: node::find(nodes, self.peer).map(NodeObject::view),
+            ..View::default()
+        };
+        let mut is_marked = view.peer_is_tainted();
+        self.slow.done.retain(|step| match step {
+            WorkloadStep::Terminate(pod) => {
+                view.pods.push(Pod {
+                    terminating: Some(pod::TERMINATION),
+                    ..pod.clone()
+                });
+                false
+            }
+            _ => {
+                is_marked |= matches!(step, WorkloadStep::Mark { .. });
+                true
+            }
+        });
+        let fencing = self.evidence.as_ref().map(|(fencing, _)| &**fencing);
+        let mut steps = plan(&view, fencing, self.policy);
+        steps.retain(|step| matches!(step, WorkloadStep::Delete(_)));
+        if is_marked && !steps.is_empty() && self.is_still_fenced() {
+            self.start_all(api, nodes, steps, true);
+        }
+    }
+
+    /// Whether the evidence still holds. A fencing stays in the history as long as Pacemaker runs, so the CIB tells that.
+    fn is_still_fenced(&self) -> bool {
+        let is_same_run =
+            || pacemaker_run(self.runner).is_ok_and(|run| self.state.was_member_in(&run));
+        !self.state.has_halt()
+            && fence::local_cib(self.runner, DEADLINE)
+                .is_ok_and(|cib| cib.is_fenced(&self.peer.name))
+            && (!self.witness || is_same_run())
+    }
+}
+
+fn precedes_deletion(step: &WorkloadStep) -> bool {
+    use WorkloadStep::{Mark, SetNodeUnready, Terminate};
+    matches!(step, Mark { .. } | SetNodeUnready(_) | Terminate(_))
 }
 
 /// `two-node-ha timeline` recognises these messages.

@@ -10,6 +10,7 @@ use two_node_ha_planner::record::Journal;
 
 use super::state::{Situation, WorkloadState};
 use super::{ended_leaders, voter_label};
+use crate::view::kubernetes::Kubernetes;
 
 const BETWEEN: Duration = Duration::from_secs(1);
 /// For so many looks in a row nothing is to be done. The API may still answer the first ones, and stop only then.
@@ -17,7 +18,7 @@ const QUIET: u32 = 10;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Runs as long as the agent.
-pub fn run(config: &Config, state: &WorkloadState) {
+pub fn run(config: &Config, state: &WorkloadState, source: &Kubernetes) {
     let (runner, paths) = (System::new(), &state.paths);
     let (mut seen, mut pause, mut began) = (Situation::default(), None, Instant::now());
     let (mut quiet, mut change, mut is_move) = (0, 0, false);
@@ -34,9 +35,10 @@ pub fn run(config: &Config, state: &WorkloadState) {
         }
         if std::mem::replace(&mut seen, now) != now {
             (quiet, began) = (0, Instant::now());
+            source.forget();
         }
         let look = || -> Result<bool, String> {
-            let api = state.client.get(&runner, config, paths)?;
+            let api = source.get_client(config, paths)?;
             let is_busy = match ended_leaders::release(&api, &runner, config) {
                 Err(error) if error.status == Some(404) => false,
                 other => other?,

@@ -3,13 +3,13 @@
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use two_node_ha_kube::watch::{Change, Collection};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::workloads::{Fencings, Ledger, Summary, Ticket};
 use two_node_ha_protocol::control::Status;
 
-use super::cached_client::CachedClient;
 use super::ledger_file;
 use crate::thread::locked;
 
@@ -41,13 +41,14 @@ struct Guarded {
     /// What the thread's last turn has left to wait for.
     stage: Option<Stage>,
     woken: bool,
+    /// Whether a pod or a node has changed since the thread has last waited for that.
+    has_news: bool,
     report: PodReport,
 }
 
 #[derive(Debug)]
 pub struct WorkloadState {
     pub(super) paths: Paths,
-    pub client: CachedClient,
     guarded: Mutex<Guarded>,
     changed: Condvar,
 }
@@ -62,11 +63,11 @@ impl WorkloadState {
             was_voter: false,
             stage: None,
             woken: false,
+            has_news: false,
             report: PodReport::default(),
         };
         Self {
             paths,
-            client: CachedClient::default(),
             guarded: Mutex::new(guarded),
             changed: Condvar::new(),
         }
@@ -159,6 +160,14 @@ impl WorkloadState {
         self.changed.notify_all();
     }
 
+    pub fn note_change(&self, change: Change) {
+        if matches!(change.collection, Collection::Pods | Collection::Nodes)
+            && !std::mem::replace(&mut locked(&self.guarded).has_news, true)
+        {
+            self.changed.notify_all();
+        }
+    }
+
     /// Adds the state of the pods to a status.
     pub fn complete(&self, status: &mut Status) {
         let report = self.report();
@@ -225,6 +234,21 @@ impl WorkloadState {
             |guarded| guarded.situation == seen,
         );
         waited.unwrap_or_else(PoisonError::into_inner).0.situation
+    }
+
+    /// Sleeps until a pod or a node changes, between these two times. Returns whether the thread was woken.
+    pub(super) fn follow(&self, shortest: Duration, longest: Duration) -> bool {
+        if self.sleep(Some(shortest)) {
+            return true;
+        }
+        let waited = self.changed.wait_timeout_while(
+            locked(&self.guarded),
+            longest.saturating_sub(shortest),
+            |guarded| !guarded.woken && !guarded.has_news,
+        );
+        let mut guarded = waited.unwrap_or_else(PoisonError::into_inner).0;
+        guarded.has_news = false;
+        std::mem::take(&mut guarded.woken)
     }
 
     /// Sleeps for this long, or without a limit. Returns whether the thread was woken.

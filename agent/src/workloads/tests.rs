@@ -1,3 +1,4 @@
+mod eviction;
 mod reboot;
 mod services;
 mod witness;
@@ -291,7 +292,7 @@ fn the_name_of_a_pod_that_does_not_terminate_yet_is_not_freed_at_once() {
     turn(&started(&root), &api);
     let unchanged = json!({"uid": "db-0@beta", "resourceVersion": "8"});
     let options = json!({"gracePeriodSeconds": 30, "preconditions": unchanged});
-    assert_eq!(api.changes.take(), [(DELETE.into(), options)]);
+    assert_eq!(api.changes.take()[0], (DELETE.into(), options));
 }
 
 #[test]

@@ -12,67 +12,66 @@ use two_node_ha_node::{Paths, boot};
 use super::mover::{Mover, Next};
 use super::reboot::Reboot;
 use super::state::{Situation, WorkloadState};
+use crate::view::kubernetes::Kubernetes;
 
 /// The shortest and the longest pause between two turns. It grows with the time since the last event.
 const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(30);
-/// The pause between two looks at pods that are starting.
+/// The shortest pause while a takeover has steps, or waits for the next ones.
+const PROMPT: Duration = Duration::from_millis(50);
+/// The longest pause while pods are starting.
 const STARTING: Duration = Duration::from_secs(3);
 
 /// Runs as long as the agent.
-pub fn run(config: &Config, paths: &Paths, state: &WorkloadState, peer: &dyn Peer) {
-    let runner = System::new();
+pub fn run(config: &Config, state: &WorkloadState, source: &Kubernetes, peer: &dyn Peer) {
+    let (runner, paths) = (System::new(), &state.paths);
     let Some(mover) = Mover::new(config, &runner, state) else {
         return;
     };
     let mut mover = mover.with_reboot(Reboot::new(peer, config));
-    let client = &state.client;
     let mut last_event = Instant::now();
     let mut may_be_cordoned = true;
+    // Whether the next turn only waits for Kubernetes. A watch may lag behind a new datastore, and behind the last steps.
+    let mut follows = false;
     loop {
         let Situation { voter, connected } = state.situation();
-        let next = if voter {
-            match client.get(&runner, config, paths) {
-                Ok(api) => mover.turn(&api, Instant::now()),
-                Err(why) => mover.without_api(&why, Instant::now()),
+        let next = match voter.then(|| source.watch(config, paths)) {
+            Some(Ok(api)) => {
+                let server = api.find_unwatched().filter(|_| !follows);
+                mover.turn(server.unwrap_or(&api), Instant::now())
             }
-        } else {
-            let next = mover.stand_by(connected);
-            if connected {
-                // A takeover then need not wait for kubectl. It reports the failure, if there still is one.
-                let _ = client.get(&runner, config, paths);
-            }
-            next
+            Some(Err(why)) => mover.without_api(&why, Instant::now()),
+            None => mover.stand_by(connected),
         };
         if may_be_cordoned && (voter || paths.token().exists()) {
-            let lifted = client
-                .get(&runner, config, paths)
+            let lifted = source
+                .get_client(config, paths)
                 .and_then(|api| uncordon(&api, config, paths));
             may_be_cordoned = lifted
                 .inspect_err(|why| tracing::debug!(why, "this node may be cordoned"))
                 .is_err();
         }
-        let pause = match next {
-            Next::Later | Next::WhenWoken if may_be_cordoned => {
-                Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST))
-            }
-            Next::UntilFenced => Some((last_event.elapsed() / 10).clamp(SHORTEST, LONGEST)),
-            Next::Soon => Some(SHORTEST),
-            Next::UntilReady => Some(STARTING),
-            Next::Later => Some(last_event.elapsed().clamp(SHORTEST, LONGEST)),
-            Next::WhenWoken => None,
-        };
-        if next == Next::Later && mover.is_failing() {
-            // A certificate in a file of its own may have been renewed.
-            client.forget();
-        }
-        if pause.is_none() && config.witness.is_some() {
-            mover.notice_membership();
-            while !state.sleep(Some(LONGEST)) {
+        let since = last_event.elapsed();
+        let sleep = |pause: Duration| state.sleep(Some(pause.clamp(SHORTEST, LONGEST)));
+        let prompt = (since / 10).clamp(PROMPT, SHORTEST);
+        let is_woken = match next {
+            Next::Later | Next::WhenWoken if may_be_cordoned => sleep(since / 10),
+            Next::UntilFenced => sleep(since / 10),
+            Next::Soon if mover.is_busy() => state.sleep(Some(prompt)),
+            Next::Soon => state.follow(prompt, STARTING),
+            Next::UntilReady => state.follow(SHORTEST, STARTING),
+            Next::Later => sleep(since),
+            Next::WhenWoken if config.witness.is_some() => {
                 mover.notice_membership();
+                while !sleep(LONGEST) {
+                    mover.notice_membership();
+                }
+                true
             }
-            last_event = Instant::now();
-        } else if state.sleep(pause) {
+            Next::WhenWoken => state.sleep(None),
+        };
+        follows = !is_woken && !connected && !mover.is_busy() && next != Next::UntilFenced;
+        if is_woken {
             last_event = Instant::now();
         }
     }

@@ -54,7 +54,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     if config.addresses.is_empty() {
         return Vec::new();
     }
-    let credentials = Credentials::read(node.runner, config, node.paths);
+    let credentials = Credentials::read(config, node.paths);
     let is_microk8s = config.k8s.distribution.is_microk8s();
     let balancer = match is_microk8s {
         true => pools(node),
@@ -94,7 +94,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 
 /// The ranges of MicroK8s' addon metallb, in the form of `k8s get load-balancer`.
 fn pools(node: &Node<'_>) -> Option<String> {
-    let api = KubeClient::new(node.runner, node.config, node.paths).ok()?;
+    let api = KubeClient::new(node.config, node.paths).ok()?;
     let ranges = kube::address_pool::ranges(&api).ok()?;
     Some(serde_json::json!({"enabled": true, "l2-mode": true, "cidrs": ranges}).to_string())
 }

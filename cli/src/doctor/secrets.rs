@@ -46,7 +46,6 @@ fn files(config: &Config) -> Vec<File<'_>> {
             Path::new(two_node_ha_config::ACCEPTED),
             told,
         ),
-        file("k8s.kubectl_path", &config.k8s.kubectl_path, false),
         file("DRBD's shared secret", secret::path(config), true),
     ];
     let alert = config.hooks.alert_command.as_deref();

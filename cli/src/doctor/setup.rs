@@ -36,25 +36,19 @@ fn configuration(node: &Node<'_>) -> Finding {
 /// Checks the programs named in the configuration, whose absence would go unnoticed until they are needed.
 fn programs(node: &Node<'_>) -> Finding {
     const CHECK: &str = "named programs";
-    let named = [
-        ("k8s.kubectl_path", Some(&node.config.k8s.kubectl_path)),
-        (
-            "hooks.alert_command",
-            node.config.hooks.alert_command.as_ref(),
-        ),
-    ];
-    let missing = named.into_iter().find_map(|(key, path)| {
-        let path = path?;
+    let missing = node.config.hooks.alert_command.as_ref().filter(|path| {
         let meta = fs::metadata(node.paths.at(path)).ok();
-        let runs = meta.is_some_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0);
-        (!runs).then(|| (key, path.display()))
+        !meta.is_some_and(|meta| meta.is_file() && meta.mode() & 0o111 != 0)
     });
     match missing {
         None => Finding::good(CHECK, "all there"),
-        Some((key, path)) => Finding::bad(
+        Some(path) => Finding::bad(
             CHECK,
-            format!("{key} is {path}, which is not executable"),
-            format!("put it there, or correct {key} in /etc/two-node-ha.toml"),
+            format!(
+                "hooks.alert_command is {}, which is not executable",
+                path.display()
+            ),
+            "put it there, or correct hooks.alert_command in /etc/two-node-ha.toml",
         ),
     }
 }
@@ -259,8 +253,14 @@ mod tests {
     use super::super::tests::of;
     use super::*;
 
+    const ALERT: &str = "/usr/local/bin/page";
+
     fn config() -> Config {
-        two_node_ha_config::parse(two_node_ha_sample::FENCED, "t", Host::Node("alpha")).unwrap()
+        let mut config =
+            two_node_ha_config::parse(two_node_ha_sample::FENCED, "t", Host::Node("alpha"))
+                .unwrap();
+        config.hooks.alert_command = Some(ALERT.into());
+        config
     }
 
     /// A node that was set up as it is to be.
@@ -276,7 +276,7 @@ mod tests {
             fs::write(&path, text).unwrap();
             fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
         }
-        let program = paths.at(&config.k8s.kubectl_path);
+        let program = paths.at(Path::new(ALERT));
         fs::create_dir_all(program.parent().unwrap()).unwrap();
         fs::write(&program, "").unwrap();
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
@@ -396,8 +396,8 @@ mod tests {
         );
         fs::remove_file(at("/srv/drbd0")).unwrap();
         assert_eq!(check("backing file").0, Bad);
-        fs::remove_file(paths.at(&config.k8s.kubectl_path)).unwrap();
-        assert!(check("named programs").1.contains("k8s.kubectl_path"));
+        fs::remove_file(paths.at(Path::new(ALERT))).unwrap();
+        assert!(check("named programs").1.contains("hooks.alert_command"));
         fs::write(at("/etc/corosync/corosync.conf"), "by hand").unwrap();
         assert!(check("written files").1.contains("apply"));
     }

@@ -9,7 +9,7 @@ use two_node_ha_kube::KubeClient;
 use super::{Finding, Node, STORAGE};
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
-    let api = KubeClient::new(node.runner, node.config, node.paths).ok();
+    let api = KubeClient::new(node.config, node.paths).ok();
     let unsaved = api
         .as_ref()
         .and_then(|api| super::backup::check_claims(node, api));

@@ -12,7 +12,7 @@ const CHECK: &str = "workloads";
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let config = node.config;
-    let api = KubeClient::new(node.runner, config, node.paths);
+    let api = KubeClient::new(config, node.paths);
     let all = api.clone().and_then(|api| Ok(kube::node::list(&api)?));
     let has_nodes = all.as_ref().is_ok_and(|all| !all.is_empty());
     let starts = api
@@ -22,8 +22,15 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let moves = (config.workloads.failover != PodFailover::Never).then(|| match &all {
         Ok(all) => judge(all, config),
         Err(why) => {
-            let remedy = format!("if `{} kubectl get nodes` works here, correct k8s.kubeconfig or k8s.kubectl_path in {PATH}", config.k8s.distribution.snap);
-            Some(Finding::warning(CHECK, format!("could not be moved now: {why}"), remedy))
+            let remedy = format!(
+                "if `{} kubectl get nodes` works here, correct k8s.kubeconfig in {PATH}",
+                config.k8s.distribution.snap
+            );
+            Some(Finding::warning(
+                CHECK,
+                format!("could not be moved now: {why}"),
+                remedy,
+            ))
         }
     });
     moves

@@ -56,7 +56,7 @@ impl Outside for System {
     }
 
     fn kube(&self, paths: &Paths, config: &Config) -> Result<Box<dyn Api>, String> {
-        Ok(Box::new(KubeClient::new(self, config, paths)?))
+        Ok(Box::new(KubeClient::new(config, paths)?))
     }
 
     fn read_datastore(&self, paths: &Paths, config: &Config, node: &Node) -> Result<(), String> {
@@ -66,7 +66,7 @@ impl Outside for System {
             EtcdClient::new(paths, config, node, PATIENCE).read()
         } else {
             // k8s-dqlite has only a local socket.
-            let api = KubeClient::new(self, config, paths)?.on(node.address)?;
+            let api = KubeClient::new(config, paths)?.on(node.address)?;
             Ok(api.get("/readyz", &[]).map(drop)?)
         }
     }

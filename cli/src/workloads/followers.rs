@@ -84,7 +84,8 @@ impl Followers {
             (Err(why), _) => return Ok(Self::warn_of_unknown(&why)),
         };
         let mut pods = survey.list_on_storage(storage);
-        pods.retain(|pod| survey.find_obstacle(&[pod], target, None).is_none());
+        let there = survey.prepare_target(target, None);
+        pods.retain(|pod| there.find_obstacle(&[pod]).is_none());
         Images::of(pods).wait_until_on(site, target)?;
         Ok(Self::default())
     }

@@ -184,7 +184,7 @@ pub fn facts(c: &Config) -> Facts {
         timeout = witness.map(|w| w.timeout), watchdog = witness.and_then(|w| w.watchdog.as_deref()));
 
     put!("k8s", c.k8s;
-        etcd_dir etcd_port pki_dir snap snap_channel services datastore_services k8s_dqlite_dir k8sd_dir kubectl_path
+        etcd_dir etcd_port pki_dir snap snap_channel services datastore_services k8s_dqlite_dir k8sd_dir
         kubeconfig k8s_dqlite_port k8sd_port ready_timeout;;
         distribution = c.k8s.distribution.snap, datastore = c.k8s.datastore().to_string());
     put!("workloads", c.workloads; drain_timeout keep_images; failover);

@@ -34,8 +34,6 @@ pub struct Distribution {
     pub idle_services: &'static [&'static str],
     /// The directory with the services' arguments, below `/var/snap/SNAP`.
     pub arguments: &'static str,
-    /// The usual `k8s.kubectl_path`.
-    pub kubectl: &'static str,
     /// The usual `k8s.kubeconfig`.
     pub kubeconfig: &'static str,
     /// The usual `k8s.pki_dir`.
@@ -114,7 +112,6 @@ impl Distribution {
         ],
         idle_services: &[],
         arguments: "common/args",
-        kubectl: "/snap/k8s/current/bin/kubectl",
         kubeconfig: "/etc/kubernetes/admin.conf",
         pki: "/etc/kubernetes/pki",
         api_certificate: "apiserver.crt",
@@ -188,7 +185,6 @@ impl Distribution {
         ],
         idle_services: &["daemon-apiserver-proxy", "daemon-etcd", "daemon-flanneld"],
         arguments: "current/args",
-        kubectl: "/snap/microk8s/current/kubectl",
         kubeconfig: "/var/snap/microk8s/current/credentials/client.config",
         pki: "/var/snap/microk8s/current/certs",
         api_certificate: "server.crt",
@@ -291,13 +287,8 @@ mod tests {
             assert_eq!(k8s.snap, distribution.snap);
             assert_eq!(k8s.services, distribution.services);
             assert_eq!(
-                [&k8s.kubectl_path, &k8s.kubeconfig, &k8s.pki_dir]
-                    .map(|path| path.to_str().unwrap()),
-                [
-                    distribution.kubectl,
-                    distribution.kubeconfig,
-                    distribution.pki
-                ]
+                [&k8s.kubeconfig, &k8s.pki_dir].map(|path| path.to_str().unwrap()),
+                [distribution.kubeconfig, distribution.pki]
             );
             assert!(distribution.writers().eq(&k8s.datastore_services));
             for store in distribution.stores() {

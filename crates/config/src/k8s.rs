@@ -31,9 +31,6 @@ pub struct K8s {
     pub k8s_dqlite_dir: PathBuf,
     /// State directory of k8sd. Default `/var/snap/k8s/common/var/lib/k8sd/state`.
     pub k8sd_dir: PathBuf,
-    /// The snap's kubectl, which asks this node's API server whether it is ready. Default
-    /// `/snap/k8s/current/bin/kubectl`.
-    pub kubectl_path: PathBuf,
     /// kubectl's configuration for this node's API server. Default `/etc/kubernetes/admin.conf`.
     pub kubeconfig: PathBuf,
     /// dqlite port of k8s-dqlite. Default 9000.
@@ -197,9 +194,6 @@ pub(crate) fn read(r: &mut Reader<'_>, s: &Section<'_>) -> K8s {
             .unwrap_or_default(),
         k8sd_dir: r.path(s, "k8sd_dir", names::anything).unwrap_or_default(),
         etcd_dir: r.path(s, "etcd_dir", names::anything).unwrap_or_default(),
-        kubectl_path: r
-            .path(s, "kubectl_path", names::anything)
-            .unwrap_or_default(),
         kubeconfig: r.path(s, "kubeconfig", names::anything).unwrap_or_default(),
         pki_dir: r.path(s, "pki_dir", names::anything).unwrap_or_default(),
         k8s_dqlite_port: r.port(s, "k8s_dqlite_port").unwrap_or_default(),
@@ -236,11 +230,6 @@ fn take_defaults(r: &Reader<'_>, k8s: &mut K8s) {
     distribution.snap.clone_into(&mut k8s.snap);
     k8s.k8s_dqlite_dir = k8s.data().join(distribution.datastore.directory);
     for (key, path, usual) in [
-        (
-            "k8s.kubectl_path",
-            &mut k8s.kubectl_path,
-            distribution.kubectl,
-        ),
         (
             "k8s.kubeconfig",
             &mut k8s.kubeconfig,

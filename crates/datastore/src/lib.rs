@@ -5,7 +5,6 @@
 #![allow(missing_docs)]
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod api;
 pub mod confirm;
 mod directories;
 pub mod dqlite;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use two_node_ha_config::{Config, Node};
+use two_node_ha_kube::{Api as _, KubeClient};
 use two_node_ha_node::Paths;
 use two_node_ha_node::database::raft_directory;
 use two_node_ha_planner::Database;
@@ -13,7 +14,7 @@ use super::dqlite::{voters, watches};
 use super::etcd::client::EtcdClient;
 use super::etcd::{members, snap};
 use super::probe::{Datastore, PATIENCE};
-use super::{api, grpc, k8sd};
+use super::{grpc, k8sd};
 
 /// The databases of this node.
 #[derive(Debug, Clone)]
@@ -104,12 +105,8 @@ impl Datastore for Local {
     }
 
     fn api(&self, within: Duration) -> Result<(), String> {
-        api::ask(
-            &two_node_ha_command::System::new(),
-            &self.config,
-            &self.paths,
-            within,
-        )
+        let api = KubeClient::new(&self.config, &self.paths)?.within(within);
+        Ok(api.get("/readyz", &[]).map(drop)?)
     }
 
     fn count_major_faults(&self) -> Option<u64> {

@@ -31,7 +31,7 @@ pub fn cryptography() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// For a client with this certificate and key, which rustls then accepts. ureq panics if it does not.
+/// For a client with this certificate and key, which rustls then accepts.
 pub fn cryptography_for(
     certificate: &CertificateDer<'_>,
     key: &PrivateKeyDer<'_>,

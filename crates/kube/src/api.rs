@@ -34,6 +34,11 @@ impl ApiError {
         }
     }
 
+    /// Whether the server has not answered, or could not serve the request.
+    pub fn is_silence(&self) -> bool {
+        self.status.is_none_or(|status| status >= 500)
+    }
+
     /// Whether the object has changed or gone since it was read.
     pub fn is_outdated(&self) -> bool {
         matches!(self.status, Some(404 | 409))
@@ -55,6 +60,11 @@ pub trait Api {
 
     /// A client for another thread, if there can be one.
     fn for_thread(&self) -> Option<Box<dyn Api + Send>> {
+        None
+    }
+
+    /// The server itself, if this answers from watches. A guard asks that.
+    fn find_unwatched(&self) -> Option<&dyn Api> {
         None
     }
 }
@@ -101,6 +111,18 @@ pub(super) fn select<T: DeserializeOwned>(
     path: &str,
     fields: &str,
 ) -> Result<Vec<T>, ApiError> {
+    let mut all = Vec::new();
+    visit(api, path, fields, |one| all.push(one))?;
+    Ok(all)
+}
+
+/// The same, one by one. Returns the version of the list.
+pub(super) fn visit<T: DeserializeOwned>(
+    api: &dyn Api,
+    path: &str,
+    fields: &str,
+    mut take: impl FnMut(T),
+) -> Result<String, ApiError> {
     #[derive(Deserialize)]
     struct Page<T> {
         metadata: Position,
@@ -110,8 +132,10 @@ pub(super) fn select<T: DeserializeOwned>(
     struct Position {
         #[serde(default, rename = "continue")]
         next: String,
+        #[serde(default, rename = "resourceVersion")]
+        version: String,
     }
-    let (mut all, mut next) = (Vec::new(), String::new());
+    let mut next = String::new();
     loop {
         let page: Page<T> = read(
             api,
@@ -122,10 +146,10 @@ pub(super) fn select<T: DeserializeOwned>(
                 ("fieldSelector", fields),
             ],
         )?;
-        all.extend(page.items.unwrap_or_default());
+        page.items.into_iter().flatten().for_each(&mut take);
         next = page.metadata.next;
         if next.is_empty() {
-            return Ok(all);
+            return Ok(page.metadata.version);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use http::Method;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use two_node_ha_planner::claims::{Access, Claim, Volume, backup};
 
@@ -16,12 +16,12 @@ use super::metadata::{Metadata, each, text};
 use super::node::STORAGE;
 use super::quantity;
 
-pub const CLAIMS: &str = "/api/v1/persistentvolumeclaims";
+pub(super) const CLAIMS: &str = "/api/v1/persistentvolumeclaims";
 pub const VOLUMES: &str = "/api/v1/persistentvolumes";
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Object {
+pub(super) struct Object {
     metadata: Metadata,
     spec: Value,
     status: Value,

@@ -1,10 +1,9 @@
-//! The pods that use claims.
+//! The fields of a pod that are read, and its claims.
 
 use std::collections::BTreeMap;
 
 use http::Method;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use two_node_ha_planner::images::Name;
 use two_node_ha_planner::printable::printable;
@@ -12,24 +11,30 @@ use two_node_ha_planner::printable::printable;
 use super::api::{self, Api, ApiError};
 use super::metadata::{Condition, Metadata, is_ready};
 
+pub(super) const PODS: &str = "/api/v1/pods";
+
+/// An object of which only the presence counts.
+#[derive(Clone, Serialize, Deserialize)]
+struct Unread {}
+
 /// Quantities, by the name of their resource.
 pub(super) type Resources = BTreeMap<String, String>;
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClaimUser {
     pub(super) metadata: Metadata,
     pub(super) spec: Spec,
-    status: Status,
+    pub(super) status: Status,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Spec {
     node_name: String,
     termination_grace_period_seconds: Option<i64>,
     volumes: Vec<Source>,
-    scheduling_gates: Vec<IgnoredAny>,
+    scheduling_gates: Vec<Unread>,
     pub tolerations: Vec<Value>,
     pub node_selector: BTreeMap<String, String>,
     pub affinity: Value,
@@ -42,7 +47,7 @@ pub(super) struct Spec {
     pub host_network: bool,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ContainerSpec {
     pub resources: Requirements,
@@ -54,7 +59,7 @@ pub(super) struct ContainerSpec {
 }
 
 /// A container's port on its node. In a pod with `hostNetwork`, the API server fills it in for each port.
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostPort {
     #[serde(rename = "hostPort")]
@@ -72,30 +77,31 @@ impl HostPort {
     }
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Requirements {
     pub requests: Resources,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Source {
     name: String,
     persistent_volume_claim: Value,
     image: Value,
-    ephemeral: Option<IgnoredAny>,
+    ephemeral: Option<Unread>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Status {
+pub(super) struct Status {
     phase: String,
-    conditions: Vec<Condition>,
+    pub conditions: Vec<Condition>,
+    init_container_statuses: Vec<Container>,
     container_statuses: Vec<Container>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Container {
     ready: bool,
@@ -104,17 +110,9 @@ struct Container {
 
 /// All pods that have not finished, or still hold their name.
 pub fn list(api: &dyn Api) -> Result<Vec<ClaimUser>, ApiError> {
-    let mut pods: Vec<ClaimUser> = api::list(api, "/api/v1/pods")?;
+    let mut pods: Vec<ClaimUser> = api::list(api, PODS)?;
     pods.retain(|pod| !pod.has_finished() || pod.is_terminating());
     Ok(pods)
-}
-
-/// Whether a pod with a claim waits for a node. The answer is short unless many pods wait.
-pub fn is_any_waiting(api: &dyn Api) -> Result<bool, ApiError> {
-    let pods: Vec<ClaimUser> = api::select(api, "/api/v1/pods", "spec.nodeName=")?;
-    Ok(pods
-        .iter()
-        .any(|pod| pod.waits_for_node() && pod.list_claims().next().is_some()))
 }
 
 impl ClaimUser {
@@ -278,6 +276,17 @@ impl ClaimUser {
     pub fn list_host_ports(&self) -> impl Iterator<Item = &HostPort> {
         let ports = self.list_containers().flat_map(|one| &one.ports);
         ports.filter(|port| port.number != 0)
+    }
+
+    pub fn has_claim(&self) -> bool {
+        self.list_claims().next().is_some()
+    }
+
+    /// Why its containers wait, also its init containers.
+    pub(super) fn list_waiting_reasons(&self) -> impl Iterator<Item = &str> {
+        let all = self.status.init_container_statuses.iter();
+        all.chain(&self.status.container_statuses)
+            .filter_map(|one| one.state["waiting"]["reason"].as_str())
     }
 
     /// The full names of its claims.

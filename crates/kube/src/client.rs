@@ -1,45 +1,78 @@
-//! Requests to the API server over HTTPS.
+//! Requests to the API server, for callers that wait.
 
-use std::io::Read as _;
+use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use http::{Method, Request, Response};
+use http::{Method, Request};
+use http_body_util::{BodyExt as _, Limited};
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
+use tokio::runtime::{Builder, Handle};
 use tokio_rustls::rustls::CertificateError::{ExpiredContext, NotValidYetContext};
 use tokio_rustls::rustls::Error::InvalidCertificate;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use two_node_ha_command::Runner;
+use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use two_node_ha_config::Config;
 use two_node_ha_host::tls::{self, IdentityError};
 use two_node_ha_node::Paths;
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
 use super::api::{Api, ApiError};
 use super::credentials::Credentials;
 
-const TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
 /// Webhooks that are waited for in vain take up to 30 s, and hanging up cancels the write. The server gives up after 60.
 const WRITE: Duration = Duration::from_secs(65);
-const WATCH: Duration = Duration::from_secs(300);
 
 /// The largest answer, in bytes.
-const LARGEST: u64 = 64 << 20;
+const LARGEST: usize = 64 << 20;
 
-/// A client that keeps its connection between requests.
+/// One thread serves the connections and the watches of all clients. It starts with the first client.
+static RUNTIME: LazyLock<std::io::Result<Handle>> = LazyLock::new(|| {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let handle = runtime.handle().clone();
+    std::thread::Builder::new()
+        .name("kubernetes".into())
+        .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
+    Ok(handle)
+});
+
+/// A client that keeps its connections between requests.
 #[derive(Clone)]
 pub struct KubeClient {
-    agent: ureq::Agent,
+    pub(super) client: kube::Client,
+    pub(super) runtime: Handle,
     server: String,
     /// For a read.
     timeout: Duration,
 }
 
+/// Why no client can be made of a kubeconfig. The error of the PEM parser may quote the key, and is not kept.
+#[derive(Debug, thiserror::Error)]
+enum Unusable {
+    #[error("{0} is missing, or is not complete PEM")]
+    Pem(&'static str),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+    #[error("starting the client's thread: {0}")]
+    Runtime(&'static std::io::Error),
+}
+
 impl KubeClient {
     /// Reads the credentials, and does not connect yet.
-    pub fn new(runner: &dyn Runner, config: &Config, paths: &Paths) -> Result<Self, String> {
-        Self::with(Credentials::read(runner, config, paths)?).map_err(|why| {
+    pub fn new(config: &Config, paths: &Paths) -> Result<Self, String> {
+        Self::log_in(&Credentials::read(config, paths)?, config)
+    }
+
+    /// The same with credentials that were read.
+    pub fn log_in(credentials: &Credentials, config: &Config) -> Result<Self, String> {
+        Self::with(credentials).map_err(|why| {
             format!(
                 "the certificates or the key in {} cannot be used: {why}",
                 config.k8s.kubeconfig.display()
@@ -63,106 +96,91 @@ impl KubeClient {
         Self { timeout, ..self }
     }
 
-    /// Waits for a change in a collection, or for some minutes. No change after the call of `watching` is missed.
-    pub fn wait_for_change(&self, path: &str, watching: impl FnOnce()) -> Result<(), ApiError> {
-        let list: Value = super::api::read(self, path, &[("limit", "1")])?;
-        let version = list["metadata"]["resourceVersion"]
-            .as_str()
-            .unwrap_or_default();
-        watching();
-        let query = [
-            ("watch", "1"),
-            ("resourceVersion", version),
-            ("timeoutSeconds", &WATCH.as_secs().to_string()),
-        ];
-        let request = self
-            .agent
-            .get(format!("{}{path}", self.server))
-            .query_pairs(query);
-        match request
-            .config()
-            .timeout_global(Some(WATCH + TIMEOUT))
-            .build()
-            .call()
-        {
-            Ok(mut answer) if answer.status().is_success() => answer
-                .body_mut()
-                .as_reader()
-                .read(&mut [0])
-                .map(drop)
-                .map_err(|error| ApiError::new(&Method::GET, path, None, error)),
-            answer => body(&Method::GET, path, answer).map(drop),
-        }
-    }
-
-    fn with(credentials: Credentials) -> Result<Self, Unusable> {
-        let config = ureq::Agent::config_builder()
-            .tls_config(configure_tls(&credentials)?)
-            .proxy(None)
-            .max_redirects(0)
-            .http_status_as_error(false)
-            .timeout_global(Some(TIMEOUT))
-            .user_agent("two-node-ha")
-            .accept("application/json");
+    /// kube's usual layers are left out: they would repeat requests, follow `HTTPS_PROXY`, and log each failure.
+    fn with(credentials: &Credentials) -> Result<Self, Unusable> {
+        let runtime = RUNTIME.as_ref().map_err(Unusable::Runtime)?;
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        let connector = HttpsConnector::from((tcp, Arc::new(configure_tls(credentials)?)));
+        let http = legacy::Client::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(8)
+            .build(connector);
+        let _entered = runtime.enter();
         Ok(Self {
-            agent: config.build().into(),
-            server: credentials.server,
+            client: kube::Client::new(http, "default"),
+            runtime: runtime.clone(),
+            server: credentials.server.clone(),
             timeout: TIMEOUT,
         })
     }
+
+    pub(super) fn prepare(&self, path: &str, query: &[(&str, &str)]) -> http::request::Builder {
+        let mut encoded = form_urlencoded::Serializer::new(String::new());
+        let query = encoded.extend_pairs(query).finish();
+        let mark = if query.is_empty() { "" } else { "?" };
+        Request::builder()
+            .uri(format!("{}{path}{mark}{query}", self.server))
+            .header("user-agent", "two-node-ha")
+            .header("accept", "application/json")
+    }
+
+    /// Returns the body of a successful answer.
+    fn send(
+        &self,
+        (method, path): (&Method, &str),
+        request: http::request::Builder,
+        body: Vec<u8>,
+        within: Duration,
+    ) -> Result<Vec<u8>, ApiError> {
+        let exchange = async {
+            let request = request.method(method).body(body.into())?;
+            let (head, body) = self.client.send(request).await?.into_parts();
+            let body = Limited::new(body, LARGEST).collect().await?.to_bytes();
+            Ok::<_, Box<dyn Error + Send + Sync>>((head.status, body))
+        };
+        let failed = |status, why| ApiError::new(method, path, status, why);
+        let (status, body) = (self.runtime)
+            .block_on(async { tokio::time::timeout(within, exchange).await })
+            .map_err(|_| failed(None, format!("no answer within {} s", within.as_secs())))?
+            .map_err(|error| failed(None, describe(&*error)))?;
+        if status.is_success() {
+            return Ok(body.into());
+        }
+        let refusal: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let why = refusal["message"]
+            .as_str()
+            .map_or_else(|| status.to_string(), str::to_owned);
+        Err(failed(Some(status.as_u16()), why))
+    }
 }
 
-/// Why no client can be made of a kubeconfig. The error of the PEM parser may quote the key, and is not kept.
-#[derive(Debug, thiserror::Error)]
-enum Unusable {
-    #[error("{0} is missing, or is not complete PEM")]
-    Pem(&'static str),
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-}
-
-fn configure_tls(credentials: &Credentials) -> Result<TlsConfig, Unusable> {
+fn configure_tls(credentials: &Credentials) -> Result<ClientConfig, Unusable> {
     let read = |pem, what| {
         CertificateDer::pem_slice_iter(pem)
             .collect::<Result<Vec<_>, _>>()
             .map_err(|_| Unusable::Pem(what))
     };
-    let converted = |all: &[CertificateDer<'_>]| {
-        all.iter()
-            .map(|der| Certificate::from_der(der).to_owned())
-            .collect::<Vec<_>>()
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(read(&credentials.authority, "the authority's certificate")?);
+    let begin = |cryptography| {
+        ClientConfig::builder_with_provider(cryptography)
+            .with_safe_default_protocol_versions()
+            .map(|config| config.with_root_certificates(roots))
     };
-    let roots = read(&credentials.authority, "the authority's certificate")?;
     let chain = read(&credentials.certificate, "the client's certificate")?;
-    let (mut cryptography, mut client) = (tls::cryptography(), None);
-    if let Some(certificate) = chain.first() {
-        let (key, for_ureq) = PrivateKeyDer::from_pem_slice(&credentials.key)
-            .ok()
-            .zip(PrivateKey::from_pem(&credentials.key).ok())
-            .ok_or(Unusable::Pem("the client's key"))?;
-        cryptography = tls::cryptography_for(certificate, &key)?;
-        client = Some(ClientCert::new_with_certs(&converted(&chain), for_ureq));
-    }
-    let config = TlsConfig::builder()
-        .unversioned_rustls_crypto_provider(cryptography)
-        .root_certs(RootCerts::new_with_certs(&converted(&roots)))
-        .client_cert(client);
-    Ok(config.build())
+    let Some(certificate) = chain.first() else {
+        return Ok(begin(tls::cryptography())?.with_no_client_auth());
+    };
+    let key = PrivateKeyDer::from_pem_slice(&credentials.key)
+        .map_err(|_| Unusable::Pem("the client's key"))?;
+    Ok(begin(tls::cryptography_for(certificate, &key)?)?.with_client_auth_cert(chain, key)?)
 }
 
 impl Api for KubeClient {
     fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
-        let request = self.agent.get(format!("{}{path}", self.server));
-        body(
-            &Method::GET,
-            path,
-            request
-                .query_pairs(query.iter().copied())
-                .config()
-                .timeout_global(Some(self.timeout))
-                .build()
-                .call(),
-        )
+        let request = self.prepare(path, query);
+        self.send((&Method::GET, path), request, Vec::new(), self.timeout)
     }
 
     fn change(&self, method: Method, path: &str, content: &Value) -> Result<(), ApiError> {
@@ -170,20 +188,9 @@ impl Api for KubeClient {
             Method::PATCH => "application/strategic-merge-patch+json",
             _ => "application/json",
         };
-        let request = Request::builder()
-            .method(&method)
-            .uri(format!("{}{path}", self.server))
-            .header("content-type", kind)
-            .body(content.to_string());
-        let answer = request.map_err(Into::into).and_then(|request| {
-            self.agent.run(
-                self.agent
-                    .configure_request(request)
-                    .timeout_global(Some(WRITE))
-                    .build(),
-            )
-        });
-        body(&method, path, answer).map(drop)
+        let request = self.prepare(path, &[]).header("content-type", kind);
+        self.send((&method, path), request, content.to_string().into(), WRITE)
+            .map(drop)
     }
 
     fn for_thread(&self) -> Option<Box<dyn Api + Send>> {
@@ -191,52 +198,28 @@ impl Api for KubeClient {
     }
 }
 
-/// rustls names the present time in its words about a certificate's dates. The same failure has to keep its text, since the
-/// journal gets each text once.
-fn describe(error: &ureq::Error) -> String {
-    let cause = match error {
-        ureq::Error::Io(error) => error.get_ref().and_then(|cause| cause.downcast_ref()),
-        _ => None,
+/// The innermost cause. rustls names the present time in its words about a certificate's dates, but the same failure has
+/// to keep its text, since the journal gets each text once.
+fn describe(error: &(dyn Error + 'static)) -> String {
+    let cause = match error.downcast_ref::<std::io::Error>() {
+        Some(error) => error.get_ref().map(|cause| cause as &dyn Error),
+        None => error.source(),
     };
-    match cause {
-        Some(InvalidCertificate(ExpiredContext { .. })) => {
+    match (error.downcast_ref(), cause) {
+        (Some(InvalidCertificate(ExpiredContext { .. })), _) => {
             "the server's certificate has expired".into()
         }
-        Some(InvalidCertificate(NotValidYetContext { .. })) => {
+        (Some(InvalidCertificate(NotValidYetContext { .. })), _) => {
             "the server's certificate is not valid yet, by this node's clock".into()
         }
-        _ => error.to_string(),
+        (_, Some(cause)) => describe(cause),
+        (_, None) => error.to_string(),
     }
-}
-
-/// The body of a successful answer.
-fn body(
-    method: &Method,
-    path: &str,
-    answer: Result<Response<ureq::Body>, ureq::Error>,
-) -> Result<Vec<u8>, ApiError> {
-    let failed = |error| ApiError::new(method, path, None, describe(&error));
-    let mut answer = answer.map_err(failed)?;
-    let bytes = answer
-        .body_mut()
-        .with_config()
-        .limit(LARGEST)
-        .read_to_vec()
-        .map_err(failed)?;
-    let status = answer.status();
-    if status.is_success() {
-        return Ok(bytes);
-    }
-    let refusal: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-    let why = refusal["message"]
-        .as_str()
-        .map_or_else(|| status.to_string(), str::to_owned);
-    Err(ApiError::new(method, path, Some(status.as_u16()), why))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead, BufReader, Write};
+    use std::io::{BufRead, BufReader, Read, Write};
     use std::net::TcpListener;
 
     use two_node_ha_sample::certificates::Identity;
@@ -251,7 +234,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = format!("https://{}", listener.local_addr().unwrap());
         let with_key = |key: &str| {
-            KubeClient::with(Credentials {
+            KubeClient::with(&Credentials {
                 server: server.clone(),
                 authority: Vec::new(),
                 certificate: own.certificate.clone().into(),
@@ -288,9 +271,7 @@ mod tests {
             // As rustls returns it from a handshake.
             let error =
                 std::io::Error::new(std::io::ErrorKind::InvalidData, InvalidCertificate(cause));
-            let why = body(&Method::GET, "/readyz", Err(error.into()))
-                .unwrap_err()
-                .why;
+            let why = describe(&kube::Error::Service(std::io::Error::other(error).into()));
             assert!(why.contains(words) && !why.contains("500"), "{why}");
         }
     }
@@ -310,7 +291,7 @@ mod tests {
                 .unwrap();
             String::from_utf8(request).unwrap()
         });
-        let client = KubeClient::with(Credentials {
+        let client = KubeClient::with(&Credentials {
             server,
             authority: Vec::new(),
             certificate: Vec::new(),
@@ -323,5 +304,18 @@ mod tests {
         assert_eq!(error.to_string(), "DELETE /pod: other\\nuid");
         assert!(error.is_outdated());
         assert!(served.join().unwrap().ends_with(r#"{"uid":"7"}"#));
+    }
+
+    #[test]
+    fn a_server_that_never_answers_is_given_up() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let client = KubeClient::with(&Credentials {
+            server: format!("http://{}", listener.local_addr().unwrap()),
+            authority: Vec::new(),
+            certificate: Vec::new(),
+            key: Vec::new(),
+        });
+        let error = client.unwrap().within(Duration::ZERO).get("/readyz", &[]);
+        assert_eq!(error.unwrap_err().why, "no answer within 0 s");
     }
 }

@@ -1,17 +1,16 @@
-//! The server and the certificates of a kubeconfig. kubectl reads the file, so every form that it accepts works.
+//! The server and the certificates of a kubeconfig.
 
-use std::time::Duration;
+use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use serde_json::Value;
-use two_node_ha_command::{Call, Runner, succeed};
+use kube::config::{Kubeconfig, KubeconfigError};
+use secrecy::ExposeSecret as _;
 use two_node_ha_config::Config;
 use two_node_ha_node::Paths;
 
-const KUBECTL: Duration = Duration::from_secs(60);
-
 /// The current context. Certificates and key are in PEM, and empty if the file has none. It has no `Debug`, because of
 /// the key.
+#[derive(PartialEq, Eq)]
 pub struct Credentials {
     pub server: String,
     pub authority: Vec<u8>,
@@ -19,46 +18,72 @@ pub struct Credentials {
     pub(super) key: Vec<u8>,
 }
 
+/// The errors of the parsers may quote the key, and are not kept.
+#[derive(Debug, thiserror::Error)]
+enum Unreadable {
+    #[error(transparent)]
+    File(std::io::Error),
+    #[error("it is no kubeconfig")]
+    Syntax,
+    #[error("its current context names no API server")]
+    NoServer,
+    #[error("a certificate or the key in it is not Base64")]
+    Base64,
+    #[error("it refers to {0}: {1}")]
+    Reference(String, std::io::Error),
+}
+
 impl Credentials {
-    pub fn read(runner: &dyn Runner, config: &Config, paths: &Paths) -> Result<Self, String> {
+    pub fn read(config: &Config, paths: &Paths) -> Result<Self, String> {
         let file = paths.at(&config.k8s.kubeconfig);
-        let call = Call::new(paths.at(&config.k8s.kubectl_path), KUBECTL)
-            .args([format!("--kubeconfig={}", file.display())])
-            .args([
-                "config",
-                "view",
-                "--raw",
-                "--minify",
-                "--flatten",
-                "--output=json",
-            ]);
-        // A parser's error could quote the key.
-        Self::parse(&succeed(runner, &call)?.stdout).ok_or_else(|| {
-            format!(
-                "{} names no API server, or has a damaged certificate",
-                file.display()
-            )
-        })
+        Self::read_file(&file).map_err(|why| format!("reading {}: {why}", file.display()))
     }
 
-    fn parse(json: &[u8]) -> Option<Self> {
-        let file: Value = serde_json::from_slice(json).ok()?;
-        let (cluster, user) = (&file["clusters"][0]["cluster"], &file["users"][0]["user"]);
-        let decoded = |value: &Value| {
-            BASE64_STANDARD
-                .decode(value.as_str().unwrap_or_default())
-                .ok()
+    fn read_file(file: &Path) -> Result<Self, Unreadable> {
+        let all = Kubeconfig::read_from(file).map_err(|error| match error {
+            KubeconfigError::ReadConfig(error, _) => Unreadable::File(error),
+            _ => Unreadable::Syntax,
+        })?;
+        let context = (all.contexts.into_iter())
+            .find(|one| Some(&one.name) == all.current_context.as_ref())
+            .and_then(|one| one.context)
+            .ok_or(Unreadable::NoServer)?;
+        let cluster = (all.clusters.into_iter())
+            .find(|one| one.name == context.cluster)
+            .and_then(|one| one.cluster)
+            .unwrap_or_default();
+        let user = (all.auth_infos.into_iter())
+            .find(|one| Some(&one.name) == context.user.as_ref())
+            .and_then(|one| one.auth_info)
+            .unwrap_or_default();
+        let server = cluster.server.ok_or(Unreadable::NoServer)?;
+        let scheme = if server.contains("://") {
+            ""
+        } else {
+            "https://"
         };
-        let server = cluster["server"].as_str()?.trim_end_matches('/');
-        Some(Self {
-            server: match server.contains("://") {
-                true => server.to_owned(),
-                false => format!("https://{server}"),
-            },
-            authority: decoded(&cluster["certificate-authority-data"])?,
-            certificate: decoded(&user["client-certificate-data"])?,
-            key: decoded(&user["client-key-data"])?,
+        let key = user.client_key_data.as_ref().map(|key| key.expose_secret());
+        Ok(Self {
+            server: format!("{scheme}{}", server.trim_end_matches('/')),
+            authority: load(
+                cluster.certificate_authority_data.as_deref(),
+                cluster.certificate_authority,
+            )?,
+            certificate: load(
+                user.client_certificate_data.as_deref(),
+                user.client_certificate,
+            )?,
+            key: load(key, user.client_key)?,
         })
+    }
+}
+
+/// kube loads these only for its own TLS. Go ignores the line breaks in Base64.
+fn load(data: Option<&str>, file: Option<String>) -> Result<Vec<u8>, Unreadable> {
+    let data = data.unwrap_or_default().replace(['\r', '\n'], "");
+    match file.filter(|_| data.is_empty()) {
+        Some(file) => std::fs::read(&file).map_err(|error| Unreadable::Reference(file, error)),
+        None => BASE64_STANDARD.decode(data).map_err(|_| Unreadable::Base64),
     }
 }
 
@@ -66,14 +91,40 @@ impl Credentials {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_server_without_a_scheme_is_reached_by_tls() {
-        let json = br#"{"clusters": [{"cluster": {"server": "127.0.0.1:6443", "certificate-authority-data": "Y2E="}}]}"#;
-        let read = Credentials::parse(json).unwrap();
-        assert_eq!(
-            (&*read.server, &*read.authority),
-            ("https://127.0.0.1:6443", &b"ca"[..])
+    fn read(user: &str) -> Result<Credentials, Unreadable> {
+        let dir = tempfile::tempdir().unwrap();
+        let text = format!(
+            "current-context: own\n\
+             contexts: [{{name: other, context: {{cluster: other}}}}, {{name: own, context: {{cluster: own, user: admin}}}}]\n\
+             clusters:\n\
+             - {{name: other, cluster: {{server: 'https://192.0.2.9'}}}}\n\
+             - {{name: own, cluster: {{server: '127.0.0.1:6443/', certificate-authority-data: Y2E=}}}}\n\
+             users: [{{name: admin, user: {{{user}}}}}]\n"
         );
-        assert!(Credentials::parse(br#"{"clusters": null}"#).is_none());
+        std::fs::write(dir.path().join("admin.conf"), text).unwrap();
+        std::fs::write(dir.path().join("admin.crt"), "certificate").unwrap();
+        Credentials::read_file(&dir.path().join("admin.conf"))
+    }
+
+    #[test]
+    fn the_current_context_is_read_with_its_data_and_its_files() {
+        let found = read("client-certificate: admin.crt, client-key-data: a2V5").unwrap();
+        assert_eq!(found.server, "https://127.0.0.1:6443");
+        assert_eq!(
+            [&*found.authority, &found.certificate, &found.key],
+            ["ca", "certificate", "key"].map(str::as_bytes)
+        );
+    }
+
+    #[test]
+    fn no_error_quotes_the_key() {
+        for (user, words) in [
+            ("client-key-data: SECRET!", "not Base64"),
+            ("client-key-data: [SECRET", "no kubeconfig"),
+            ("client-key: gone.key", "gone.key: No such file"),
+        ] {
+            let why = read(user).err().unwrap().to_string();
+            assert!(why.contains(words) && !why.contains("SECRET"), "{why}");
+        }
     }
 }

@@ -79,41 +79,126 @@ impl Obstacle {
     }
 }
 
-pub(super) fn find_obstacle(
-    pods: &[&ClaimUser],
-    node: &NodeObject,
-    all: &[ClaimUser],
-) -> Option<Obstacle> {
-    if !node.view().ready {
-        return Some(Obstacle::NotReady);
-    }
-    pods.iter()
-        .find_map(|pod| check_rules(pod, node))
-        .or_else(|| pods.iter().find_map(|pod| check_ports(pod, node, all)))
-        .or_else(|| check_room(pods, node, all))
+/// A node, with what its pods take. Checking a pod against it costs no more if it has many.
+pub struct Target<'a> {
+    /// `None` if Kubernetes has no such node.
+    node: Option<&'a NodeObject>,
+    /// The uids of the pods with a local volume elsewhere.
+    tied: BTreeSet<&'a str>,
+    /// The requests of its pods, by their priority.
+    taken: BTreeMap<i64, Amounts<'a>>,
+    /// Its pods, by their host ports.
+    holders: BTreeMap<u16, Vec<&'a ClaimUser>>,
 }
 
-/// A pod that this one would preempt holds no port.
-pub(super) fn check_ports(
-    pod: &ClaimUser,
-    node: &NodeObject,
-    all: &[ClaimUser],
-) -> Option<Obstacle> {
-    let stays = |other: &&ClaimUser| {
-        other.node() == node.name()
-            && !other.is_terminating()
-            && other.uid() != pod.uid()
-            && (other.spec.priority >= pod.spec.priority || pod.spec.preemption_policy == "Never")
-    };
-    pod.list_host_ports().find_map(|port| {
-        let has_it =
-            |other: &&ClaimUser| other.list_host_ports().any(|own| own.collides_with(port));
-        Some(Obstacle::Port {
-            holder: all.iter().filter(stays).find(has_it)?.name(),
-            pod: pod.name(),
-            port: port.number,
+/// The room that some pods need on a [`Target`].
+#[derive(Clone, Default)]
+pub(super) struct Demand<'a> {
+    needed: Amounts<'a>,
+    /// Without the pods that are there already.
+    added: Amounts<'a>,
+    /// All of them would preempt a pod below this priority.
+    lowest: Option<i64>,
+}
+
+fn stays_on(pod: &ClaimUser, node: &NodeObject) -> bool {
+    pod.node() == node.name() && !pod.is_terminating()
+}
+
+/// The lowest priority of the pods that this one does not preempt.
+fn find_lowest_spared(pod: &ClaimUser) -> i64 {
+    match &*pod.spec.preemption_policy {
+        "Never" => i64::MIN,
+        _ => pod.spec.priority,
+    }
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn new(
+        node: Option<&'a NodeObject>,
+        all: &'a [ClaimUser],
+        tied: BTreeSet<&'a str>,
+    ) -> Self {
+        let (mut taken, mut holders) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for pod in all {
+            if node.is_some_and(|node| stays_on(pod, node)) {
+                let sum = taken.entry(pod.spec.priority).or_default();
+                *sum = add(std::mem::take(sum), sum_requests(pod));
+                pod.list_host_ports()
+                    .for_each(|port| holders.entry(port.number).or_default().push(pod));
+            }
+        }
+        Self {
+            node,
+            tied,
+            taken,
+            holders,
+        }
+    }
+
+    /// Why the successors of these pods would not be scheduled here.
+    pub fn find_obstacle(&self, pods: &[&'a ClaimUser]) -> Option<Obstacle> {
+        let mut pods = pods.to_vec();
+        pods.retain(|pod| pod.replaced_by().is_some() && !pod.is_terminating());
+        pods.first()?;
+        self.admit(&pods, Demand::default()).err()
+    }
+
+    /// The same for any pods, beside those that were admitted before. Returns the demand of all.
+    pub(super) fn admit(
+        &self,
+        pods: &[&'a ClaimUser],
+        mut demand: Demand<'a>,
+    ) -> Result<Demand<'a>, Obstacle> {
+        let node = self.node.ok_or(Obstacle::Unknown)?;
+        for pod in pods {
+            let (requests, lowest) = (sum_requests(pod), find_lowest_spared(pod));
+            if !stays_on(pod, node) {
+                demand.added = add(demand.added, requests.clone());
+            }
+            demand.needed = add(demand.needed, requests);
+            demand.lowest = Some(demand.lowest.map_or(lowest, |other| other.min(lowest)));
+        }
+        let tied = pods.iter().find(|pod| self.tied.contains(pod.uid()));
+        tied.map(|pod| Obstacle::LocalVolume(pod.name()))
+            .or_else(|| (!node.view().ready).then_some(Obstacle::NotReady))
+            .or_else(|| pods.iter().find_map(|pod| check_rules(pod, node)))
+            .or_else(|| pods.iter().find_map(|pod| self.check_ports(pod)))
+            .or_else(|| self.check_room(&demand, node))
+            .map_or(Ok(demand), Err)
+    }
+
+    /// A pod that this one would preempt holds no port.
+    pub(super) fn check_ports(&self, pod: &ClaimUser) -> Option<Obstacle> {
+        pod.list_host_ports().find_map(|port| {
+            let holder = self.holders.get(&port.number)?.iter().find(|other| {
+                other.uid() != pod.uid()
+                    && other.spec.priority >= find_lowest_spared(pod)
+                    && other.list_host_ports().any(|own| own.collides_with(port))
+            })?;
+            Some(Obstacle::Port {
+                holder: holder.name(),
+                pod: pod.name(),
+                port: port.number,
+            })
         })
-    })
+    }
+
+    fn check_room(&self, demand: &Demand<'a>, node: &NodeObject) -> Option<Obstacle> {
+        let staying = self.taken.range(demand.lowest?..);
+        let total = staying.fold(demand.added.clone(), |sum, (_, more)| {
+            add(sum, more.clone())
+        });
+        let room = read(&node.status.allocatable);
+        let (short, _) = (demand.needed.iter())
+            .find(|(name, amount)| **amount > 0 && total.get(*name) > room.get(*name))?;
+        let short = if *short == "pods" {
+            "room for pods"
+        } else {
+            short
+        };
+        Some(Obstacle::TooSmall(short.into()))
+    }
 }
 
 fn check_rules(pod: &ClaimUser, node: &NodeObject) -> Option<Obstacle> {
@@ -159,7 +244,7 @@ pub(super) fn selects(pod: &ClaimUser, node: &NodeObject) -> bool {
         && (terms.is_null() || each(terms).any(is_met))
 }
 
-fn tolerates(toleration: &Value, taint: &Value) -> bool {
+pub(super) fn tolerates(toleration: &Value, taint: &Value) -> bool {
     let covers =
         |field: &str| text(&toleration[field]).is_empty() || toleration[field] == taint[field];
     covers("key")
@@ -181,48 +266,6 @@ pub(super) fn meets(value: Option<&str>, rule: &Value) -> bool {
         Some("Lt") => numbers.is_some_and(|(own, limit)| own < limit),
         _ => true,
     }
-}
-
-/// Pods that all of these would preempt take no room.
-fn check_room(pods: &[&ClaimUser], node: &NodeObject, all: &[ClaimUser]) -> Option<Obstacle> {
-    let uids: BTreeSet<_> = pods.iter().map(|pod| pod.uid()).collect();
-    let lowest = pods
-        .iter()
-        .map(|pod| {
-            if pod.spec.preemption_policy == "Never" {
-                i64::MIN
-            } else {
-                pod.spec.priority
-            }
-        })
-        .min()?;
-    let stays = |pod: &&ClaimUser| {
-        pod.node() == node.name()
-            && !pod.is_terminating()
-            && !uids.contains(pod.uid())
-            && pod.spec.priority >= lowest
-    };
-    let needed = pods
-        .iter()
-        .map(|pod| sum_requests(pod))
-        .fold(Amounts::new(), add);
-    let total = all
-        .iter()
-        .filter(stays)
-        .map(sum_requests)
-        .fold(needed.clone(), add);
-    let room = read(&node.status.allocatable);
-    let (short, _) = needed
-        .into_iter()
-        .find(|(name, amount)| *amount > 0 && total.get(name) > room.get(name))?;
-    Some(Obstacle::TooSmall(
-        if short == "pods" {
-            "room for pods"
-        } else {
-            short
-        }
-        .into(),
-    ))
 }
 
 fn sum_requests(pod: &ClaimUser) -> Amounts<'_> {
@@ -288,7 +331,9 @@ mod tests {
             ]}},
         ]);
         let pods: Vec<ClaimUser> = serde_json::from_value(pods).unwrap();
-        find_obstacle(&[&pods[0]], &serde_json::from_value(target).unwrap(), &pods)
+        let node = serde_json::from_value(target).unwrap();
+        let target = Target::new(Some(&node), &pods, BTreeSet::new());
+        target.admit(&[&pods[0]], Demand::default()).err()
     }
 
     fn asking(cpu: &str) -> Value {

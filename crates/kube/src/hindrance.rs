@@ -8,7 +8,7 @@ use two_node_ha_planner::images::Name;
 
 use super::api::{self, Api, ApiError};
 use super::claim_user::ClaimUser;
-use super::fit::{self, Obstacle};
+use super::fit::{Obstacle, Target};
 use super::metadata::{each, text};
 use super::survey::Survey;
 use super::{node, webhook};
@@ -56,10 +56,11 @@ pub fn find(
     let registries = OwnRegistries::read(api, config, &survey)?;
     let [first, second] = &config.nodes;
     for (from, to) in [(first, second), (second, first)] {
+        let target = node::find(&survey.nodes, to).map(|_| survey.prepare_target(to, None));
         for pod in list_missed(&survey, from, to) {
             found.extend(check_pulls(pod, config, &registries));
             let is_here = config.this_node().is_some_and(|here| here.name == to.name);
-            found.extend(check_ports(pod, &survey, to, &|protocol, port| {
+            found.extend(check_ports(pod, target.as_ref(), to, &|protocol, port| {
                 is_here && is_taken(protocol, port)
             }));
             moving.push(pod);
@@ -125,12 +126,11 @@ fn check_pulls(pod: &ClaimUser, config: &Config, registries: &OwnRegistries) -> 
 
 fn check_ports(
     pod: &ClaimUser,
-    survey: &Survey,
+    target: Option<&Target<'_>>,
     to: &Node,
     is_taken: &dyn Fn(&str, u16) -> bool,
 ) -> Option<Hindrance> {
-    let target = node::find(&survey.nodes, to)?;
-    let (port, holder) = match fit::check_ports(pod, target, &survey.pods) {
+    let (port, holder) = match target?.check_ports(pod) {
         Some(Obstacle::Port { port, holder, .. }) => (port, Some(holder)),
         // A pod with a network of its own gets the port by a rule of the firewall, whoever listens there.
         _ => (

@@ -110,8 +110,8 @@ impl Configuration {
 }
 
 pub fn read_disk_thresholds(api: &dyn Api, node: &Node) -> Result<DiskThresholds, ApiError> {
-    let object = node::read(api, node)?;
-    let name = object.as_ref().map_or(&*node.name, |object| object.name());
+    let nodes = node::list(api)?;
+    let name = node::find(&nodes, node).map_or(&*node.name, |object| object.name());
     let path = format!("/api/v1/nodes/{name}/proxy/configz");
     let answer: Answer = api::read(api, &path, &[])?;
     let thresholds = answer.kubeletconfig.find_thresholds();

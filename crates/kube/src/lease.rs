@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use http::Method;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use two_node_ha_config::Node;
 use two_node_ha_planner::workloads::Lease;
@@ -11,19 +11,19 @@ use two_node_ha_planner::workloads::Lease;
 use super::api::{self, Api, ApiError};
 use super::metadata::Metadata;
 
-const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
+pub(super) const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases";
 const LEADERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
 /// That of k8sd's controllers, from 1.32 to 1.36.
 const K8SD: &str = "oy6981cu.controller-coordinator";
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct LeaseObject {
+pub(super) struct LeaseObject {
     metadata: Metadata,
     spec: LeaseSpec,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct LeaseSpec {
     /// `HOSTNAME_UUID`

@@ -24,11 +24,14 @@ pub mod pod;
 mod quantity;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;
+#[cfg(any(test, feature = "testing"))]
+pub mod served;
 pub mod source;
 pub mod stakes;
 pub mod survey;
 pub mod token;
 pub mod upgrade;
+pub mod watch;
 mod webhook;
 
 pub use api::{Api, ApiError, FromCache};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Metadata {
     pub name: String,
@@ -19,7 +19,7 @@ pub(super) struct Metadata {
     pub annotations: OurAnnotations,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct OwnerReference {
     pub kind: String,
@@ -32,7 +32,7 @@ pub const MARKED: &str = "two-node-ha/out-of-service";
 /// The annotation of a node that `maintenance on` or its shutdown has cordoned.
 pub const CORDONED: &str = "two-node-ha/cordoned";
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct OurAnnotations {
     #[serde(rename = "two-node-ha/out-of-service")]
     pub marked: Option<String>,
@@ -50,7 +50,7 @@ pub(super) struct OurAnnotations {
     pub backup: Option<String>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Condition {
     #[serde(rename = "type")]

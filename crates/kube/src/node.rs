@@ -12,7 +12,7 @@ use two_node_ha_planner::workloads::{KubeNode, Taint};
 use super::api::{self, Api, ApiError};
 use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
 
-pub const NODES: &str = "/api/v1/nodes";
+pub(super) const NODES: &str = "/api/v1/nodes";
 
 /// Key and value of the label that the node with the storage has.
 pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
@@ -29,7 +29,7 @@ pub(super) const TAINT: [&str; 3] = [
     "NoExecute",
 ];
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeObject {
     pub(super) metadata: Metadata,
@@ -37,7 +37,7 @@ pub struct NodeObject {
     pub(super) status: NodeStatus,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct NodeSpec {
     /// Kept whole, because a patch replaces the list.
@@ -45,7 +45,7 @@ pub(super) struct NodeSpec {
     pub(super) unschedulable: bool,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct NodeStatus {
     pub(super) allocatable: BTreeMap<String, String>,
@@ -63,24 +63,6 @@ pub struct Labelling {
 
 pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
     api::list(api, NODES)
-}
-
-/// The same as [`find`] in the whole list, without reading that.
-pub fn read(api: &dyn Api, node: &Node) -> Result<Option<NodeObject>, ApiError> {
-    for name in [&node.name, &node.hostname] {
-        let all: Vec<NodeObject> = api::select(
-            api,
-            NODES,
-            &format!("metadata.name={}", name.to_lowercase()),
-        )?;
-        if let Some(found) = all
-            .into_iter()
-            .find(|one| one.name().eq_ignore_ascii_case(name))
-        {
-            return Ok(Some(found));
-        }
-    }
-    Ok(None)
 }
 
 /// The object of a configured node. A kubelet registers its name in lower case.

@@ -3,18 +3,22 @@
 use std::time::SystemTime;
 
 use http::Method;
-use serde::Deserialize;
 use serde_json::{Value, json};
 use two_node_ha_config::Node;
 use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::workloads::{Controller, Pod};
 
 use super::api::{self, Api, ApiError};
-use super::metadata::{Condition, Metadata, is_ready};
+use super::claim_user::{ClaimUser, PODS};
+use super::fit::tolerates;
+use super::metadata::{is_ready, text};
 use super::node::TAINT;
 
 /// The number of characters at which a pod's reason is cut.
 const LONGEST_REASON: usize = 240;
+
+/// The seconds of grace that [`terminate`] gives.
+pub const TERMINATION: u64 = 30;
 
 /// Why a container waits on its usual way. Each other reason of the kubelet's names a failure.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
@@ -28,82 +32,30 @@ const AWAY: ([&str; 2], u64) = (
     300,
 );
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct PodObject {
-    metadata: Metadata,
-    spec: PodSpec,
-    status: PodStatus,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PodSpec {
-    node_name: String,
-    termination_grace_period_seconds: Option<i64>,
-    tolerations: Vec<Toleration>,
-    volumes: Vec<Value>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Toleration {
-    key: String,
-    operator: String,
-    value: String,
-    effect: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct PodStatus {
-    phase: String,
-    conditions: Vec<Condition>,
-    init_container_statuses: Vec<ContainerStatus>,
-    container_statuses: Vec<ContainerStatus>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ContainerStatus {
-    state: Value,
-}
-
 /// A pod with a claim that the scheduler refuses, or whose container cannot be created, may only be waiting for the storage.
-fn is_stuck(spec: &PodSpec, status: &PodStatus) -> bool {
-    let mut volumes = spec.volumes.iter();
-    let has_claim = volumes.any(|one| one["persistentVolumeClaim"].is_object());
-    let mut reasons = status.conditions.iter().map(|one| one.reason.as_deref());
+fn is_stuck(pod: &ClaimUser) -> bool {
+    let has_claim = pod.has_claim();
+    let mut reasons = pod
+        .status
+        .conditions
+        .iter()
+        .map(|one| one.reason.as_deref());
     let needs_other_node = !has_claim && reasons.any(|reason| reason == Some("Unschedulable"));
     let passes = |reason: &str| {
         STARTING.contains(&reason) || has_claim && reason.starts_with("CreateContainer")
     };
-    let containers = status.init_container_statuses.iter();
-    needs_other_node
-        || containers
-            .chain(&status.container_statuses)
-            .filter_map(|one| one.state["waiting"]["reason"].as_str())
-            .any(|reason| !passes(reason))
+    needs_other_node || pod.list_waiting_reasons().any(|reason| !passes(reason))
 }
 
-impl Toleration {
-    fn covers_the_taint(&self) -> bool {
-        let [key, value, effect] = TAINT;
-        ["", key].contains(&&*self.key)
-            && ["", effect].contains(&&*self.effect)
-            && (self.operator == "Exists" || self.value == value)
-    }
-}
-
-impl From<PodObject> for Pod {
-    fn from(
-        PodObject {
+impl From<ClaimUser> for Pod {
+    fn from(pod: ClaimUser) -> Self {
+        let (stuck, grace, finished) = (is_stuck(&pod), pod.grace(), pod.has_finished());
+        let node = pod.node().to_owned();
+        let ClaimUser {
             metadata,
             spec,
             status,
-        }: PodObject,
-    ) -> Self {
-        let stuck = is_stuck(&spec, &status);
+        } = pod;
         let owner = metadata
             .owner_references
             .into_iter()
@@ -113,11 +65,12 @@ impl From<PodObject> for Pod {
             .iter()
             .filter(|condition| condition.status == "False");
         let reason = unmet.find_map(|condition| condition.message.as_deref());
-        let mut covering = spec.tolerations.iter().filter(|one| one.covers_the_taint());
+        let taint = json!({"key": TAINT[0], "value": TAINT[1], "effect": TAINT[2]});
+        let mut covering = spec.tolerations.iter().filter(|one| tolerates(one, &taint));
         let tolerates = covering.clone().next().is_some();
         // Who names the taint has thought of a dead node.
         let lingers = tolerates
-            && covering.all(|one| one.key.is_empty())
+            && covering.all(|one| text(&one["key"]).is_empty())
             && owner
                 .as_ref()
                 .is_some_and(|owner| owner.kind == "ReplicaSet");
@@ -126,7 +79,7 @@ impl From<PodObject> for Pod {
             name: metadata.name,
             uid: metadata.uid,
             version: metadata.resource_version,
-            node: spec.node_name,
+            node,
             keeps_name: owner
                 .as_ref()
                 .is_some_and(|owner| owner.kind == "StatefulSet"),
@@ -136,25 +89,26 @@ impl From<PodObject> for Pod {
                 Some(owner) => Controller::Replaces(owner.uid),
             },
             terminating: metadata.deletion_grace_period_seconds,
-            grace: spec
-                .termination_grace_period_seconds
-                .map_or(30, i64::unsigned_abs),
+            grace,
             stays: tolerates && !lingers,
             lingers,
             stuck,
             ready: is_ready(&status.conditions),
-            finished: ["Succeeded", "Failed"].contains(&&*status.phase),
+            finished,
             reason: reason.map(|text| printable(text).chars().take(LONGEST_REASON).collect()),
         }
     }
 }
 
-/// The pods of all namespaces.
+/// The pods of all namespaces. Those with claims are first, since no other replica serves in their place.
 pub fn list(api: &dyn Api) -> Result<Vec<Pod>, ApiError> {
-    Ok(api::list::<PodObject>(api, "/api/v1/pods")?
-        .into_iter()
-        .map(Pod::from)
-        .collect())
+    let (mut first, mut others) = (Vec::new(), Vec::new());
+    api::visit(api, PODS, "", |pod: ClaimUser| match pod.has_claim() {
+        true => first.push(pod.into()),
+        false => others.push(pod.into()),
+    })?;
+    first.append(&mut others);
+    Ok(first)
 }
 
 /// Whether a pod that was created after that time has yet to start its containers.
@@ -173,7 +127,7 @@ pub fn is_any_coming(api: &dyn Api, since: SystemTime, node: &Node) -> Result<bo
 }
 
 fn list_pending(api: &dyn Api, since: SystemTime) -> Result<Vec<Pod>, ApiError> {
-    let all: Vec<PodObject> = api::select(api, "/api/v1/pods", "status.phase=Pending")?;
+    let all: Vec<ClaimUser> = api::select(api, PODS, "status.phase=Pending")?;
     let recent = all.into_iter().filter(|pod| {
         let created = pod.metadata.creation_timestamp.as_deref();
         humantime::parse_rfc3339(created.unwrap_or_default()).is_ok_and(|at| at > since)
@@ -195,7 +149,7 @@ pub fn delete_by_force(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
 /// frees its name.
 pub fn terminate(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     let unchanged = json!({"uid": pod.uid, "resourceVersion": pod.version});
-    let options = json!({"gracePeriodSeconds": 30, "preconditions": unchanged});
+    let options = json!({"gracePeriodSeconds": TERMINATION, "preconditions": unchanged});
     api.change(Method::DELETE, &path(pod), &options)
 }
 

@@ -8,7 +8,7 @@ use two_node_ha_planner::keepers::relief::Stakes;
 use two_node_ha_planner::printable::printable;
 
 use super::claim_user::ClaimUser;
-use super::fit::Obstacle;
+use super::fit::{Demand, Obstacle};
 use super::node;
 use super::survey::Survey;
 
@@ -23,10 +23,11 @@ pub fn weigh(survey: &Survey, config: &Config, loss: Loss) -> Stakes {
     };
     let is_node_lost = node::find(&survey.nodes, voter).is_none_or(|node| !node.view().ready);
     let (mut ready, mut kept_down, mut evicted) = (Vec::new(), Vec::new(), Vec::new());
+    let [on_voter, on_spare] = [voter, spare].map(|node| survey.prepare_target(node, None));
     let storage = config.storage.iter();
     for pod in storage.flat_map(|storage| survey.list_storage_users(storage)) {
         let repelled = (pod.waits_for_node())
-            .then(|| survey.check_fit(&[pod], voter, None))
+            .then(|| on_voter.admit(&[pod], Demand::default()).err())
             .flatten();
         if pod.has_controller() && pod.replaced_by().is_none() {
             // A DaemonSet has a pod wherever the storage is.
@@ -44,21 +45,24 @@ pub fn weigh(survey: &Survey, config: &Config, loss: Loss) -> Stakes {
             );
         }
     }
-    let (mut following, mut stranded) = (Vec::new(), None);
+    let (mut following, mut demand, mut stranded) = (Vec::new(), Demand::default(), None);
     for pod in ready.iter().chain(&kept_down) {
-        following.push(*pod);
-        let why = match pod.replaced_by() {
-            None => Some("it has no controller".into()),
-            Some(_) => survey
-                .check_fit(&following, spare, None)
-                .map(|why| format!("{why}; {}", why.advise(&spare.name))),
+        let admitted = match pod.replaced_by() {
+            None => Err("it has no controller".into()),
+            Some(_) => on_spare
+                .admit(&[pod], demand.clone())
+                .map_err(|why| format!("{why}; {}", why.advise(&spare.name))),
         };
-        if let Some(why) = why {
-            following.pop();
-            let (pod, spare) = (pod.name(), &spare.name);
-            stranded.get_or_insert_with(|| {
-                printable(&format!("the pod {pod} cannot run on {spare}: {why}")).into()
-            });
+        match admitted {
+            Ok(with_it) => {
+                demand = with_it;
+                following.push(*pod);
+            }
+            Err(why) if stranded.is_none() => {
+                let what = format!("the pod {} cannot run on {}: {why}", pod.name(), spare.name);
+                stranded = Some(printable(&what).into());
+            }
+            Err(_) => {}
         }
     }
     Stakes {

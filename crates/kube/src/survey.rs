@@ -9,7 +9,7 @@ use two_node_ha_planner::claims::{Claim, Volume};
 use super::api::{Api, ApiError};
 use super::claim;
 use super::claim_user::{self, ClaimUser};
-use super::fit::{self, Obstacle};
+use super::fit::{self, Obstacle, Target};
 use super::node::{self, NodeObject};
 
 pub struct Survey {
@@ -65,7 +65,7 @@ impl Survey {
         let tied = self.list_users(local.map(|(claim, _)| claim));
         let tied = BTreeSet::from_iter(tied.iter().map(|pod| pod.uid()));
         let is_here = |pod: &ClaimUser| match pod.node() {
-            "" => pod.list_claims().next().is_some(),
+            "" => pod.has_claim(),
             name => from.is_some_and(|from| from.name() == name),
         };
         let moves = |pod: &&ClaimUser| {
@@ -139,10 +139,11 @@ impl Survey {
         voter: &Node,
         spare: &Node,
     ) -> Vec<(&ClaimUser, Obstacle)> {
+        let [voter, spare] = [voter, spare].map(|node| self.prepare_target(node, None));
         let displace = |pod| {
-            let why = self.find_obstacle(&[pod], voter, None)?;
+            let why = voter.find_obstacle(&[pod])?;
             let is_tied = matches!(
-                self.find_obstacle(&[pod], spare, None),
+                spare.find_obstacle(&[pod]),
                 Some(Obstacle::Selector(_) | Obstacle::LocalVolume(_))
             );
             (matches!(why, Obstacle::Cordoned | Obstacle::Taint { .. }) && !is_tied)
@@ -162,40 +163,16 @@ impl Survey {
         target: &Node,
         moved: Option<&str>,
     ) -> Option<Obstacle> {
-        let pods: Vec<_> = pods
-            .iter()
-            .copied()
-            .filter(|pod| pod.replaced_by().is_some() && !pod.is_terminating())
-            .collect();
-        pods.first()?;
-        self.check_fit(&pods, target, moved)
+        self.prepare_target(target, moved).find_obstacle(pods)
     }
 
-    /// The same for any pods, also those that are terminating.
-    pub(super) fn check_fit(
-        &self,
-        pods: &[&ClaimUser],
-        target: &Node,
-        moved: Option<&str>,
-    ) -> Option<Obstacle> {
-        let Some(target) = node::find(&self.nodes, target) else {
-            return Some(Obstacle::Unknown);
-        };
-        let is_elsewhere = |volume: &Volume| {
-            Some(&*volume.name) != moved
-                && volume
-                    .host
-                    .as_ref()
-                    .is_some_and(|host| !target.is_host(host))
-        };
-        let tied: BTreeSet<_> = self
-            .list_having(is_elsewhere)
-            .iter()
-            .map(|pod| pod.uid())
-            .collect();
-        match pods.iter().find(|pod| tied.contains(pod.uid())) {
-            Some(pod) => Some(Obstacle::LocalVolume(pod.name())),
-            None => fit::find_obstacle(pods, target, &self.pods),
-        }
+    /// For many such questions about one node.
+    pub fn prepare_target(&self, target: &Node, moved: Option<&str>) -> Target<'_> {
+        let node = node::find(&self.nodes, target);
+        let tied = self.list_having(|volume| {
+            let host = volume.host.as_ref().zip(node);
+            Some(&*volume.name) != moved && host.is_some_and(|(host, node)| !node.is_host(host))
+        });
+        Target::new(node, &self.pods, tied.iter().map(|pod| pod.uid()).collect())
     }
 }

@@ -4,7 +4,7 @@ use two_node_ha_config::Config;
 use two_node_ha_kube::fit::Obstacle;
 use two_node_ha_kube::node::NodeObject;
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_kube::{Api, ApiError, claim_user, node};
+use two_node_ha_kube::{Api, ApiError, node};
 use two_node_ha_planner::fitness::{Flaw, Part};
 use two_node_ha_planner::printable::printable;
 
@@ -27,8 +27,7 @@ pub fn examine(
     boot: &str,
     evicted_before: &[String],
 ) -> (Option<Flaw>, Sighting) {
-    let is_silence = |error: &ApiError| error.status.is_none_or(|status| status >= 500);
-    if let Some(error) = api.get("/readyz", &[]).err().filter(is_silence) {
+    if let Some(error) = api.get("/readyz", &[]).err().filter(ApiError::is_silence) {
         let flaw = Flaw {
             part: Part::ApiServer,
             what: format!("its API server does not answer: {}", error.why),
@@ -39,26 +38,26 @@ pub fn examine(
         };
         return (Some(flaw), Sighting::default());
     }
-    // The server calls itself ready before all its connections to the datastore work.
-    let own = config
-        .this_node()
-        .map_or(Ok(None), |own| node::read(api, own));
+    // The server calls itself ready before all its connections to the datastore work. Its silence has ended the watches.
+    let nodes = node::list(api);
     let mut seen = Sighting {
-        api_answers: !own.as_ref().is_err_and(is_silence),
-        is_refused: own.as_ref().is_err_and(|error| error.status == Some(401)),
+        api_answers: !nodes.as_ref().is_err_and(ApiError::is_silence),
         ..Sighting::default()
     };
-    let flaw = match own {
-        Ok(Some(object)) => find_flaw(api, config, duty, &object, (evicted_before, &mut seen)),
-        Ok(None) => {
-            let all = node::list(api).unwrap_or_default();
+    let all = nodes.unwrap_or_default();
+    let flaw = match config.this_node().and_then(|own| node::find(&all, own)) {
+        Some(object) => find_flaw(api, config, duty, object, (evicted_before, &mut seen)),
+        None => {
             let own = all.iter().find(|one| one.boot() == Some(boot));
             seen.other_name = own.map(|own| printable(own.name()).into());
             explain_missing(config).filter(|_| own.is_none() && !all.is_empty())
         }
-        Err(_) => None,
     };
-    (flaw, seen)
+    // A flaw may move the voter.
+    match api.find_unwatched().filter(|_| flaw.is_some()) {
+        Some(server) => examine(server, config, duty, boot, evicted_before),
+        None => (flaw, seen),
+    }
 }
 
 /// A kubelet registers its Node only when it starts.
@@ -94,7 +93,7 @@ fn find_flaw(
         });
     }
     let storage = config.storage.as_ref()?;
-    if duty != Duty::Voter || !object.may_repel() || !claim_user::is_any_waiting(api).ok()? {
+    if duty != Duty::Voter || !object.may_repel() {
         return None;
     }
     let survey = Survey::read(api).ok()?;

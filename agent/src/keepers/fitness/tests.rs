@@ -224,7 +224,7 @@ fn a_cordon_or_a_taint_counts_only_if_it_displaces_a_pod_that_could_run_on_the_s
         };
         assert_eq!(look(&api), part);
         let (_, seen) = kubernetes::examine(&api, &world::config(), Duty::Spare, "", &[]);
-        assert_eq!(seen.is_refused, part.is_none());
+        assert_eq!(seen.api_answers, part.is_none());
     }
 }
 
@@ -402,4 +402,18 @@ fn the_api_answers_once_it_reads_the_datastore_and_not_by_a_sample_from_another_
     }
     health.duty = Some(Duty::Voter);
     assert_eq!(health.does_api_answer(), Some(false));
+}
+
+#[test]
+fn a_flaw_that_only_a_watch_shows_is_none() {
+    let config = world::config();
+    let cluster = crate::view::kubernetes::tests::Cluster::start(config.clone());
+    let mut unready = node("haone");
+    unready["status"]["conditions"][0]["status"] = "Unknown".into();
+    cluster.server.lock().put("nodes", &unready);
+    let examine = || kubernetes::examine(&cluster.watch(), &config, Duty::Spare, "", &[]).0;
+    assert_eq!(examine().map(|flaw| flaw.part), Some(Part::Kubelet));
+    cluster.wait_for_watches(1);
+    cluster.put_unseen("nodes", &node("haone"));
+    assert_eq!(examine(), None);
 }

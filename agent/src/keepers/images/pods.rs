@@ -12,7 +12,7 @@ use crate::keepers::keeper::Context;
 
 /// Their digests are left open.
 pub fn read(cx: &Context<'_>, duty: Duty, sandbox: Option<Name>) -> Result<Vec<Needed>, String> {
-    let api = cx.board.api.get(cx.outside.runner, cx.config, cx.paths)?;
+    let api = cx.board.view.kubernetes.watch(cx.config, cx.paths)?;
     list(&api, cx.config, duty, sandbox.as_ref())
 }
 

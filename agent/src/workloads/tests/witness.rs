@@ -111,3 +111,27 @@ fn a_pacemaker_that_systemd_has_not_started_has_no_run_in_which_the_peer_was_a_m
     let runner = Scripted::new().answer("systemctl show", 0, "\n");
     assert!(pacemaker_run(&runner).is_err());
 }
+
+#[test]
+fn no_name_is_freed_by_the_cib_of_a_pacemaker_that_has_started_again_since_the_evidence() {
+    for (later, requests) in [("first", 2), ("second", 1)] {
+        let root = tempfile::tempdir().unwrap();
+        let (state, config, asked) = (started(&root), witness_config(), Cell::new(0));
+        sees(&state, MEMBER);
+        let runner = pacemaker("success", "").answer_with("systemctl show", move |_| {
+            let is_early = asked.replace(asked.get() + 1) < 2;
+            Ok(Output {
+                exit: Exit::Code(0),
+                stdout: if is_early { "first" } else { later }.into(),
+                stderr: Vec::new(),
+            })
+        });
+        let api = ScriptedApi {
+            pods: vec![pod("db-0", "beta", "StatefulSet")],
+            ..marked()
+        };
+        let mut mover = Mover::new(&config, &runner, &state).unwrap();
+        mover.turn(&api, Instant::now());
+        assert_eq!(api.requests().len(), requests, "{later}");
+    }
+}

@@ -24,6 +24,10 @@ const RETIRED: &[Retired] = &[
         became: "the voter's databases are asked themselves, and the k8s program is not run",
     },
     Retired {
+        path: "k8s.kubectl_path",
+        became: "the API server is asked directly, and kubectl is not run",
+    },
+    Retired {
         path: "k8s.recovery",
         became: "each takeover changes raft's own files, as \"native\" did, and `k8sd cluster-recover` is not run",
     },

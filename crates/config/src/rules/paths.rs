@@ -71,13 +71,8 @@ pub(crate) fn check(r: &mut Reader<'_>, c: &Config) {
             }
         }
     }
-    // These files have to exist while nothing is mounted.
-    for (path, value) in [
-        ("k8s.kubectl_path", &c.k8s.kubectl_path),
-        ("k8s.kubeconfig", &c.k8s.kubeconfig),
-    ] {
-        lies_on_volume(r, mount.1, path, value);
-    }
+    // It has to exist while nothing is mounted.
+    lies_on_volume(r, mount.1, "k8s.kubeconfig", &c.k8s.kubeconfig);
     if let Some(value) = &c.drbd.shared_secret_file {
         lies_on_volume(r, mount.1, "drbd.shared_secret_file", value);
     }

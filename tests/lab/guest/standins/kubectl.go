@@ -45,14 +45,19 @@ func runKubectl(args []string) int {
 	return 0
 }
 
-// writeAdminConfig leaves a kubeconfig where the snap leaves its own. Only a real kubectl reads it.
+// writeAdminConfig leaves a kubeconfig where the snap leaves its own. The stand-in's server has no TLS.
 func writeAdminConfig() error {
+	cluster, user := `server: "`+localAPI+`"`, ""
+	if hasRealAPIServer() {
+		cluster = `server: "` + realAPI + `", certificate-authority: ` + pkiDir + `/ca.crt`
+		user = `client-certificate: ` + pkiDir + `/admin.crt, client-key: ` + pkiDir + `/admin.key`
+	}
 	text := `apiVersion: v1
 kind: Config
 current-context: k8s
 contexts: [{name: k8s, context: {cluster: k8s, user: admin}}]
-clusters: [{name: k8s, cluster: {server: "` + realAPI + `", certificate-authority: ` + pkiDir + `/ca.crt}}]
-users: [{name: admin, user: {client-certificate: ` + pkiDir + `/admin.crt, client-key: ` + pkiDir + `/admin.key}}]
+clusters: [{name: k8s, cluster: {` + cluster + `}}]
+users: [{name: admin, user: {` + user + `}}]
 `
 	if err := os.MkdirAll(filepath.Dir(adminConfig), 0o755); err != nil {
 		return err

@@ -132,6 +132,7 @@ fn is_reader(thread: &str) -> bool {
 fn threads(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
     let mut all = count_waits(lab, node)?;
     // They sample the node, containerd's database, k8sd's lease, the links and the promotion score at an interval.
+    // The last one serves their connections to the API server.
     all.retain(|thread, _| {
         ![
             "(fitness)",
@@ -139,6 +140,7 @@ fn threads(lab: &Lab, node: Node) -> Result<BTreeMap<String, u64>> {
             "(controllers)",
             "(links)",
             "(score)",
+            "(kubernetes)",
         ]
         .iter()
         .any(|name| thread.ends_with(name))

@@ -75,16 +75,6 @@ pub(super) const KEYS: &[Key] = &[
     key("k8s.k8sd_dir", Path, "State directory of k8sd.")
         .default("\"/var/snap/k8s/common/var/lib/k8sd/state\""),
     key(
-        "k8s.kubectl_path",
-        Path,
-        "The snap's kubectl, which asks the API server of this node whether it is ready.",
-    )
-    .more(
-        "The agent runs kubectl once the databases of a new voter answer. An API server that is not ready is \
-         a warning, and does not make the voter fail.",
-    )
-    .default("\"/snap/k8s/current/bin/kubectl\""),
-    key(
         "k8s.kubeconfig",
         Path,
         "The kubeconfig file for the API server of this node.",
