@@ -210,11 +210,11 @@ impl ClaimUser {
             .any(|owner| owner.controller)
     }
 
-    /// Whether nothing would create the pod again, and it is [to wait](super::pod::keep) on its node.
+    /// Whether nothing would create the pod again, and it is to wait on its node.
     pub fn is_kept(&self) -> bool {
         !self.has_controller()
             && !self.is_terminating()
-            && super::pod::names_the_taint(&self.spec.tolerations)
+            && super::node::names_the_taint(&self.spec.tolerations)
     }
 
     /// Whether a container could not be made, as happens without the mount, and a controller would replace the pod.

@@ -74,6 +74,10 @@ pub fn find<'a>(all: &'a [NodeObject], node: &Node) -> Option<&'a NodeObject> {
     named(&node.name).or_else(|| named(&node.hostname))
 }
 
+pub(super) fn names_the_taint(tolerations: &[Value]) -> bool {
+    tolerations.iter().any(|one| one["key"] == TAINT[0])
+}
+
 fn is_out_of_service(taint: &Value) -> bool {
     taint["key"] == TAINT[0] && taint["effect"] == TAINT[2]
 }

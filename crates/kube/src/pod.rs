@@ -12,7 +12,7 @@ use super::api::{self, Api, ApiError};
 use super::claim_user::{ClaimUser, PODS};
 use super::fit::tolerates;
 use super::metadata::{is_ready, text};
-use super::node::TAINT;
+use super::node::{TAINT, names_the_taint};
 
 /// The number of characters at which a pod's reason is cut.
 const LONGEST_REASON: usize = 240;
@@ -182,10 +182,6 @@ pub fn keep(api: &dyn Api, pod: &Pod) -> Result<(), ApiError> {
     }
     let patch = json!({"metadata": {"uid": pod.uid}, "spec": {"tolerations": after}});
     api.change(Method::PATCH, &path, &patch)
-}
-
-pub(super) fn names_the_taint(tolerations: &[Value]) -> bool {
-    tolerations.iter().any(|one| one["key"] == TAINT[0])
 }
 
 /// Has the pod terminate, if its disruption budget allows that.
