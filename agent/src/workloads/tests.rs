@@ -476,7 +476,7 @@ fn a_halt_counts_like_a_fencing_also_for_the_next_agent_until_a_contact_or_a_joi
     let marks = |state: &WorkloadState, joins: u8| {
         let runner = pacemaker("failed", "")
             .answer("corosync-cmapctl", 0, format!("it = {joins}"))
-            .answer("systemctl", 0, "run");
+            .answer("systemctl", 0, "InvocationID=run");
         let api = cluster();
         Mover::new(&config(), &runner, state)
             .unwrap()

@@ -8,16 +8,10 @@ use two_node_ha_planner::workloads::Presence;
 
 /// systemd's identifier of the last start of Pacemaker.
 pub(super) fn pacemaker_run(runner: &dyn Runner) -> Result<String, String> {
-    let words = [
-        "show",
-        "--value",
-        "--property=InvocationID",
-        "pacemaker.service",
-    ];
-    match systemctl::run(runner, words, DEADLINE)?.trim() {
-        "" => Err("Pacemaker has not been started".into()),
-        run => Ok(run.to_owned()),
-    }
+    let units = systemctl::show(runner, "InvocationID", ["pacemaker.service"], DEADLINE)?;
+    let run = units.first().and_then(|unit| unit.get("InvocationID"));
+    let run = run.filter(|run| !run.is_empty()).map(Into::into);
+    run.ok_or_else(|| "Pacemaker has not been started".into())
 }
 
 pub(super) fn presence(cib: &Cib, peer: &str) -> Presence {

@@ -23,7 +23,7 @@ fn unfenced(peer: &str) -> Scripted {
          <constraints/></configuration><status><node_state id='2' uname='beta' {peer}</node_state></status></cib>"
     );
     Scripted::new()
-        .answer("systemctl show", 0, "first\n")
+        .answer("systemctl show", 0, "InvocationID=first\n")
         .answer("stonith_admin", 0, "<pacemaker-result/>")
         .answer("cibadmin", 0, cib)
 }
@@ -37,7 +37,11 @@ fn sees(state: &WorkloadState, peer: &str) {
 /// Whether a new agent moves the pods after a fencing in this run of Pacemaker.
 fn moves_pods(root: &tempfile::TempDir, delegate: &str, run: &str) -> bool {
     let (state, api) = (started(root), cluster());
-    let runner = fenced_by(delegate, "success", "").answer("systemctl show", 0, run);
+    let runner = fenced_by(delegate, "success", "").answer(
+        "systemctl show",
+        0,
+        format!("InvocationID={run}"),
+    );
     Mover::new(&witness_config(), &runner, &state)
         .unwrap()
         .turn(&api, Instant::now());
@@ -96,7 +100,7 @@ fn the_fencing_of_a_pacemaker_that_starts_again_during_the_question_does_not_cou
     let runner = pacemaker("success", "").answer_with("systemctl show", move |_| {
         Ok(Output {
             exit: Exit::Code(0),
-            stdout: run.replace("second").into(),
+            stdout: format!("InvocationID={}", run.replace("second")).into(),
             stderr: Vec::new(),
         })
     });
@@ -108,7 +112,7 @@ fn the_fencing_of_a_pacemaker_that_starts_again_during_the_question_does_not_cou
 
 #[test]
 fn a_pacemaker_that_systemd_has_not_started_has_no_run_in_which_the_peer_was_a_member() {
-    let runner = Scripted::new().answer("systemctl show", 0, "\n");
+    let runner = Scripted::new().answer("systemctl show", 0, "InvocationID=\n");
     assert!(pacemaker_run(&runner).is_err());
 }
 
@@ -122,7 +126,7 @@ fn no_name_is_freed_by_the_cib_of_a_pacemaker_that_has_started_again_since_the_e
             let is_early = asked.replace(asked.get() + 1) < 2;
             Ok(Output {
                 exit: Exit::Code(0),
-                stdout: if is_early { "first" } else { later }.into(),
+                stdout: format!("InvocationID={}", if is_early { "first" } else { later }).into(),
                 stderr: Vec::new(),
             })
         });
