@@ -8,9 +8,7 @@ use two_node_ha_planner::workloads::Presence;
 
 /// systemd's identifier of the last start of Pacemaker.
 pub(super) fn pacemaker_run(runner: &dyn Runner) -> Result<String, String> {
-    let units = systemctl::show(runner, "InvocationID", ["pacemaker.service"], DEADLINE)?;
-    let run = units.first().and_then(|unit| unit.get("InvocationID"));
-    let run = run.filter(|run| !run.is_empty()).map(Into::into);
+    let run = systemctl::read_run(runner, "pacemaker.service", DEADLINE)?;
     run.ok_or_else(|| "Pacemaker has not been started".into())
 }
 

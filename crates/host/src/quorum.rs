@@ -19,6 +19,7 @@ use two_node_ha_planner::keepers::quorum::{
 use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
 use crate::peer::client::Peer;
+use crate::systemctl;
 
 /// The time limit of each program.
 pub const COMMAND: Duration = Duration::from_secs(15);
@@ -173,17 +174,10 @@ fn set_key(runner: &dyn Runner, key: &str, value: u32) -> Result<(), Error> {
 
 /// An identifier that changes whenever the node with this id joins the Corosync here.
 pub fn read_join(runner: &dyn Runner, id: u32) -> Result<String, Error> {
-    let started = [
-        "show",
-        "--value",
-        "--property=InvocationID",
-        "corosync.service",
-    ];
     let count = read_key(runner, &format!("runtime.members.{id}.join_count"))?;
-    Ok(format!(
-        "{}/{count}",
-        run(runner, "systemctl", &started)?.trim()
-    ))
+    let run = systemctl::read_run(runner, "corosync.service", COMMAND);
+    let run = run.map_err(|error| Error::Program(error.into()))?;
+    Ok(format!("{}/{count}", run.unwrap_or_default()))
 }
 
 pub fn is_witness_waived(runner: &dyn Runner) -> Result<bool, Error> {

@@ -93,6 +93,17 @@ pub fn show<'a>(
     Ok(said.split("\n\n").map(read).collect())
 }
 
+/// systemd's identifier of the unit's last start. `None` if it has never started.
+pub fn read_run(
+    runner: &dyn Runner,
+    unit: &str,
+    within: Duration,
+) -> Result<Option<String>, Error> {
+    let units = show(runner, "InvocationID", [unit], within)?;
+    let run = units.first().and_then(|unit| unit.get("InvocationID"));
+    Ok(run.filter(|run| !run.is_empty()).map(Into::into))
+}
+
 #[cfg(test)]
 mod tests {
     use two_node_ha_command::scripted::Scripted;
