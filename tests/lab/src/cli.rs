@@ -355,7 +355,7 @@ pub fn main() -> Result<i32> {
                 args.token.get_or_insert(form::Token::Product);
             }
             if order.asks_clients() {
-                (args.witness, args.network, args.setup) = (true, true, Some(Setup::New));
+                (args.witness, args.setup) = (true, Some(Setup::New));
             }
             args.workloads |= order.moves_pods();
             args.storage |= order.needs_storage();

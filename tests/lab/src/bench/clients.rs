@@ -40,15 +40,16 @@ pub enum Fault {
     Controller,
 }
 
+/// The last three need the pod network.
 const FIGURES: [&str; 8] = [
     "the API",
     "rows",
-    "a NodePort",
-    "last failure after the first write: Service",
-    "last failure after the first write: API from a pod",
     "from the first write to the first row",
     "from the end of the fencing to the first row",
     "`status`, before the fault",
+    "a NodePort",
+    "last failure after the first write: Service",
+    "last failure after the first write: API from a pod",
 ];
 
 /// The place of the rows in [`FIGURES`].
@@ -189,7 +190,7 @@ fn time_status(lab: &Lab, node: Node) -> Result<f64> {
 }
 
 /// Returns the seconds of [`FIGURES`].
-fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 8]> {
+fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<Vec<f64>> {
     let (lab, survivor) = (&stage.lab, struck.peer());
     let (supervisor, status) = (lab.status()?.supervisor, time_status(lab, survivor)?);
     let writer = Writer::patient(
@@ -197,10 +198,9 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 8]> {
         &format!("clients{:.0}", epoch(SystemTime::now())),
         survivor,
     );
-    let (clerk, visitor) = (
-        Clerk::start(lab)?,
-        Visitor::of_service(supervisor, Some(ANY_PROBE), SETTLE)?,
-    );
+    let clerk = Clerk::start(lab)?;
+    let visit = || Visitor::of_service(supervisor, Some(ANY_PROBE), SETTLE);
+    let visitor = lab.snap().network.then(visit).transpose()?;
     writer.wait_count(10, SETTLE)?;
     eprintln!("{fault:?} of {struck} at {:.1}", epoch(SystemTime::now()));
     match fault {
@@ -222,25 +222,27 @@ fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<[f64; 8]> {
     let acks = writer.stop();
     let (last, first) = longest_gap(&acks).context("nothing was written")?;
     let row = clerk.wait_for_row(survivor, first)?;
-    let attempts = Attempts::wait_until_steady(lab, survivor, first)?;
-    visitor.wait_for_answer(SETTLE)?;
-    let [service, api] = [Target::Service, Target::Api].map(|target| {
-        attempts
-            .find_last_failure(target)
-            .map_or(0.0, |at| (epoch(at) - epoch(first)).max(0.0))
-    });
     let is_fenced = |record: &Record| record.message.contains("was terminated (");
+    let mut of_network = Vec::new();
+    if let Some(visitor) = visitor {
+        let attempts = Attempts::wait_until_steady(lab, survivor, first)?;
+        visitor.wait_for_answer(SETTLE)?;
+        of_network.push(visitor.longest_silence().as_secs_f64());
+        of_network.extend([Target::Service, Target::Api].map(|target| {
+            attempts
+                .find_last_failure(target)
+                .map_or(0.0, |at| (epoch(at) - epoch(first)).max(0.0))
+        }));
+    }
     let fenced = journal::first(&journal::journal(lab, survivor, ended)?, 0.0, is_fenced);
-    let figures = [
+    let mut figures = vec![
         epoch(first) - epoch(last),
         clerk.find_longest_gap().as_secs_f64(),
-        visitor.longest_silence().as_secs_f64(),
-        service,
-        api,
         epoch(row) - epoch(first),
         fenced.map_or(0.0, |at| epoch(row) - at),
         status,
     ];
+    figures.extend(of_network);
     clerk.finish(lab)?;
     if fault != Fault::SparePlug {
         let name = format!("takeover-{:.0}.svg", epoch(first));

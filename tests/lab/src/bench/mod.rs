@@ -67,7 +67,7 @@ pub struct Order {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// What clients see with a witness, the storage and a pod network, beside the last release; only by itself
+    /// What clients see with a witness and the storage, beside the last release; only by itself
     Clients,
     /// The transfer of an image of 500 MB, beside `ctr images export | ssh ctr images import`; only by itself
     Images,

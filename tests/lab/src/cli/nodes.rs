@@ -37,7 +37,7 @@ pub struct UpArgs {
     /// The same with the storage, and PostgreSQL on a claim [default: in `bench storage`, and in that demo]
     #[arg(long, conflicts_with_all = ["api_server", "bare"])]
     pub storage: bool,
-    /// Workloads with a pod network: kube-proxy, CNI plugins and CoreDNS, on a slower kernel [default: in `bench clients`]
+    /// Workloads with a pod network: kube-proxy, CNI plugins and CoreDNS, on a slower kernel
     #[arg(long, conflicts_with_all = ["api_server", "userland"])]
     pub network: bool,
     /// A third machine as the witness, and no fence device
