@@ -9,6 +9,7 @@
 //! call's own variables) and its own process group. At the deadline the whole group is killed, so that no forked
 //! process survives or keeps the pipes open.
 
+pub mod ip;
 mod run;
 #[cfg(any(test, feature = "testing"))]
 pub mod scripted;

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use thiserror::Error;
-use two_node_ha_command::{Call, Runner};
+use two_node_ha_command::{Runner, ip};
 
 /// They precede all rules that route packets.
 const PRIORITY: &str = "4";
@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// A rule could not be changed.
 #[derive(Debug, Error)]
 #[error("changing the routing rule for DRBD's port: {0}")]
-pub struct Error(String);
+pub struct Error(ip::Error);
 
 /// Cuts the connection to the peer's DRBD at this address, and prevents the next.
 ///
@@ -26,10 +26,8 @@ pub struct Error(String);
 ///
 /// If `ip` fails.
 pub fn begin(runner: &dyn Runner, peer: SocketAddr) -> Result<(), Error> {
-    PORTS.into_iter().try_for_each(|port| {
-        let to = ["to", &peer.ip().to_string(), "unreachable"];
-        run(runner, &select("add", peer, port).args(to), "File exists")
-    })
+    let to = ["to", &peer.ip().to_string(), "unreachable"];
+    change_rules(runner, "add", peer, &to, "File exists")
 }
 
 /// Removes the rules, also if the peer had another address when they were made.
@@ -38,28 +36,36 @@ pub fn begin(runner: &dyn Runner, peer: SocketAddr) -> Result<(), Error> {
 ///
 /// If `ip` fails.
 pub fn end(runner: &dyn Runner, peer: SocketAddr) -> Result<(), Error> {
-    PORTS
-        .into_iter()
-        .try_for_each(|port| run(runner, &select("del", peer, port), "No such file"))
+    change_rules(runner, "del", peer, &[], "No such file")
 }
 
 /// systemd-networkd removes all rules that it does not know, except those of the protocol `kernel`.
-fn select(verb: &str, peer: SocketAddr, port: &str) -> Call {
-    let family = if peer.is_ipv4() { "-4" } else { "-6" };
-    Call::new("ip", TIMEOUT)
-        .env("LC_ALL", "C")
-        .args([family, "rule", verb, "priority", PRIORITY])
-        .args(["protocol", "kernel", "iif", "lo", "ipproto", "6"])
-        .args([port, &peer.port().to_string()])
-}
-
-/// `is_done` is the complaint by which `ip` says that there is nothing to do.
-fn run(runner: &dyn Runner, call: &Call, is_done: &str) -> Result<(), Error> {
-    let output = runner.run(call).map_err(|error| Error(error.to_string()))?;
-    if output.success() || output.first_error_line().contains(is_done) {
-        return Ok(());
+fn change_rules(
+    runner: &dyn Runner,
+    verb: &str,
+    peer: SocketAddr,
+    action: &[&str],
+    is_done: &str,
+) -> Result<(), Error> {
+    let rule = [
+        ip::name_family(peer.ip()),
+        "rule",
+        verb,
+        "priority",
+        PRIORITY,
+    ];
+    let ours = ["protocol", "kernel", "iif", "lo", "ipproto", "6"];
+    for end in PORTS {
+        let port = [end, &peer.port().to_string()];
+        ip::run(
+            runner,
+            &[&rule[..], &ours, &port, action].concat(),
+            is_done,
+            TIMEOUT,
+        )
+        .map_err(Error)?;
     }
-    Err(Error(output.failure(call)))
+    Ok(())
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, describe_error, succeed};
+pub use two_node_ha_command::ip::Error;
+use two_node_ha_command::ip::{self, name_family};
+use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
 use two_node_ha_planner::keepers::detour::Link;
 
@@ -16,10 +18,6 @@ const TABLE_ID: u32 = 5405;
 /// After the rules that refuse connections to the peer.
 const PRIORITY: &str = "6";
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(String);
 
 /// The addresses of both nodes, in the order of [`Link::BOTH`].
 #[derive(Debug, Clone, Copy)]
@@ -44,7 +42,7 @@ impl Links {
     }
 
     fn family(&self) -> &'static str {
-        if self.own[0].is_ipv4() { "-4" } else { "-6" }
+        name_family(self.own[0])
     }
 
     /// On which links Corosync reaches the peer. `None` if Corosync does not answer.
@@ -144,16 +142,8 @@ pub fn end(runner: &dyn Runner) -> Result<(), Error> {
     }))
 }
 
-/// `is_done` is the complaint by which `ip` says that there is nothing to do.
 pub(crate) fn ip(runner: &dyn Runner, words: &[&str], is_done: &str) -> Result<String, Error> {
-    let call = Call::new("ip", TIMEOUT).env("LC_ALL", "C").args(words);
-    let output = runner
-        .run(&call)
-        .map_err(|error| Error(describe_error(&error)))?;
-    match output.success() || output.first_error_line().contains(is_done) {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into()),
-        false => Err(Error(output.failure(&call))),
-    }
+    ip::run(runner, words, is_done, TIMEOUT)
 }
 
 #[cfg(test)]

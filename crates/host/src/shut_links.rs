@@ -5,6 +5,7 @@
 use std::net::IpAddr;
 
 use two_node_ha_command::Runner;
+use two_node_ha_command::ip::name_family;
 use two_node_ha_config::{Config, Node};
 
 use crate::detour::{Error, Links, ip};
@@ -20,10 +21,6 @@ pub struct Shut {
     /// The peer's addresses that Corosync does not reach.
     pub links: Vec<IpAddr>,
     pub is_drbd_cut: bool,
-}
-
-fn name_family(address: IpAddr) -> &'static str {
-    if address.is_ipv4() { "-4" } else { "-6" }
 }
 
 /// Our rules, each with its family.

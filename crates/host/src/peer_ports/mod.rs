@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_command::{Call, Runner, ip, succeed};
 
 pub use dialled::dialled;
 use rules::{Family, Listed};
@@ -110,13 +110,16 @@ fn set_rules(
 /// Lists the rules of an address family. Empty if the kernel lacks that family or policy routing.
 fn list(runner: &dyn Runner, family: Family) -> Result<Vec<Listed>, String> {
     // `-details` shows the `protocol` field of the kernel's built-in rules too.
-    let call = ip(family).args(["-json", "-details", "rule", "show"]);
-    match runner.run(&call) {
-        Ok(output) if output.success() => rules::read(&output.stdout)
-            .map_err(|error| format!("the answer of `{call}` cannot be read: {error}")),
-        Ok(output) if output.first_error_line().contains("not supported") => Ok(Vec::new()),
-        Ok(output) => Err(output.failure(&call)),
-        Err(error) => Err(error.to_string()),
+    let words = [family.option(), "-json", "-details", "rule", "show"];
+    let said = ip::run(runner, &words, "not supported", TIMEOUT).map_err(|error| error.0)?;
+    match said.is_empty() {
+        true => Ok(Vec::new()),
+        false => rules::read(said.as_bytes()).map_err(|error| {
+            format!(
+                "the answer of `ip {}` cannot be read: {error}",
+                words.join(" ")
+            )
+        }),
     }
 }
 
