@@ -80,12 +80,10 @@ impl QuestionThreads {
 }
 
 /// Whether this node's configuration must be pushed to the peer, which compares it with its own. An idle voter never
-/// polls, so it would not fetch it. False for an older agent (empty `report.config`), which does not support the push.
+/// polls, so it would not fetch it.
 pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
     match answer {
-        Response::Report(report) => {
-            !report.config.is_empty() && report.peer_config_digest.as_ref() != Some(&digest(facts))
-        }
+        Response::Report(report) => report.peer_config_digest.as_ref() != Some(&digest(facts)),
         Response::Stopped
         | Response::Bundle { .. }
         | Response::Side(_)
@@ -221,15 +219,12 @@ mod tests {
     use two_node_ha_planner::world::{config, report};
 
     #[test]
-    fn the_configuration_is_sent_once_and_never_to_an_older_peer() {
+    fn the_configuration_is_sent_once() {
         let facts = two_node_ha_config::facts(&config());
         let mut report = report(State::PrimaryRunning, 1);
         let asks = |report: &two_node_ha_planner::report::Report| {
             lacks_configuration(&Response::Report(report.clone()), &facts)
         };
-        // A peer whose version does not have this request.
-        assert!(!asks(&report));
-        report.config = facts.clone();
         assert!(asks(&report));
         report.peer_config_digest = Some("another, of before a restart".into());
         assert!(asks(&report));
