@@ -14,11 +14,11 @@ pub struct Process {
 }
 
 impl Process {
-    /// Reads the process in `/proc/PID`. `None` if it is gone, or a zombie, which holds nothing.
+    /// Reads the process in `/proc/PID`. `None` if it is gone, a zombie or a thread of the kernel, which hold nothing.
     pub fn at(proc: &Path, pid: i32) -> Option<Self> {
         let stat = crate::proc_text::read(proc.join(pid.to_string()).join("stat")).ok()?;
         let (state, started) = state_and_start(&stat)?;
-        (!matches!(state, "Z" | "X")).then_some(Self { pid, started })
+        (!matches!(state, "Z" | "X") && !is_kernel_thread(&stat)).then_some(Self { pid, started })
     }
 
     /// Sends SIGKILL, unless the PID has been reused. A process that is gone is not an error.
@@ -66,6 +66,19 @@ pub fn signal_if(pid: i32, signal: Signal, still: impl FnOnce() -> bool) -> io::
     }
 }
 
+/// Whether `stat` has `PF_KTHREAD` among its flags, which are the ninth field.
+fn is_kernel_thread(stat: &str) -> bool {
+    let flags = || {
+        stat.rsplit_once(") ")?
+            .1
+            .split(' ')
+            .nth(6)?
+            .parse::<u32>()
+            .ok()
+    };
+    flags().is_some_and(|flags| flags & libc::PF_KTHREAD.cast_unsigned() != 0)
+}
+
 /// Parses state and start time from `stat` (proc(5)). The name, in parentheses, may contain anything.
 fn state_and_start(stat: &str) -> Option<(&str, u64)> {
     let (_, after) = stat.rsplit_once(") ")?;
@@ -85,6 +98,7 @@ mod tests {
         let stat = "7 (a) Z 1) S 1 7 7 0 -1 4194304 1 0 0 0 0 0 0 0 20 0 1 0 4711 0 0 18446744073709551615";
         assert_eq!(state_and_start(stat), Some(("S", 4711)));
         assert_eq!(state_and_start("7 (x"), None);
+        assert!(!is_kernel_thread(stat) && is_kernel_thread(&stat.replace("4194304", "2129984")));
     }
 
     #[test]
