@@ -24,7 +24,7 @@ use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::observation::{Mount, Observation, Request};
 use two_node_ha_planner::report::Report;
-use two_node_ha_planner::{Database, Decision};
+use two_node_ha_planner::{Database, Decision, Step};
 use two_node_ha_protocol::control::{Response, Status};
 
 use super::Message;
@@ -244,8 +244,10 @@ impl Shared {
         if was_apart && status.drbd.connected {
             self.keepers.images().forget_peer();
         }
+        // Requests wait for a datastore that loads, and the pods' steps are to be among them.
+        let is_loading = last.1.steps.first() == Some(&Step::ConfirmVoter);
         self.workloads.set_situation(Situation {
-            voter,
+            voter: voter || is_loading && status.drbd.suspended.is_none(),
             connected: status.drbd.connected,
         });
         let duty = Duty::of(&last.0, &last.1);

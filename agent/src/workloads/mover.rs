@@ -13,7 +13,7 @@ use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{FenceStatus, PeerMembership, fence};
 use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::workloads::{
-    Fencings, Lingering, Pod, View, Watchdog, WorkloadStep, plan,
+    Fencings, Lingering, Pod, Taint, View, Watchdog, WorkloadStep, plan,
 };
 
 use super::reboot::Reboot;
@@ -50,8 +50,10 @@ pub(super) struct Mover<'a> {
     state: &'a WorkloadState,
     /// The last evidence, and when it was obtained.
     evidence: Option<(String, Instant)>,
-    /// Whether the API has not answered since this node became the voter.
+    /// Whether the API has not answered since this node's datastore was started.
     is_taking_over: bool,
+    /// Whether steps from the API server's cache have been sent in that time.
+    has_used_cache: bool,
     had_steps: bool,
     tracker: Tracker<'a>,
     lingering: Lingering,
@@ -77,6 +79,7 @@ impl<'a> Mover<'a> {
             state,
             evidence: None,
             is_taking_over: false,
+            has_used_cache: false,
             had_steps: false,
             lingering: Lingering::default(),
             reboot: None,
@@ -96,7 +99,7 @@ impl<'a> Mover<'a> {
         if forget {
             self.tracker = Tracker::new(&self.peer.name);
         }
-        self.is_taking_over = true;
+        (self.is_taking_over, self.has_used_cache) = (true, false);
         // It holds from the voter's start until its first turn has ended.
         self.state.set_stage(Some(Stage::Pods));
         self.state.set_report(Default::default());
@@ -186,8 +189,9 @@ impl<'a> Mover<'a> {
 
     fn try_turn(&mut self, api: &dyn Api, now: Instant) -> Result<Next, String> {
         let earlier = self.slow.collect();
-        // After a halt this would cost time: Pacemaker answers slowly while the peer joins again.
-        if self.is_taking_over && self.peer_is_away() && !self.state.has_halt() {
+        // After a halt, the peer leaves the Services before Pacemaker is asked.
+        let may_use_cache = self.is_taking_over && !self.has_used_cache && !self.state.has_halt();
+        if may_use_cache && self.peer_is_away() {
             if let Err(why) = self.act_on_cache(api, now) {
                 tracing::debug!(why, "the pods wait until the API server has the datastore");
             }
@@ -195,6 +199,11 @@ impl<'a> Mover<'a> {
         let mut nodes: Arc<[NodeObject]> = node::list(api)?.into();
         if std::mem::take(&mut self.is_taking_over) && !self.slow.is_idle() {
             self.slow.renew_patience();
+            // Unlike the API server, the datastore itself refuses a client while it starts.
+            let is_due = self.evidence.is_some() && self.withdrawal.is_due();
+            let peer = node::find(&nodes, self.peer).filter(|_| is_due);
+            let withdrawal = peer.map(|peer| WorkloadStep::Withdraw(peer.name().into()));
+            self.start_all(api, &nodes, withdrawal, true);
             self.slow.wait_for(precedes_deletion);
             self.free_names(api, &nodes);
             nodes = node::list(api)?.into();
@@ -258,8 +267,8 @@ impl<'a> Mover<'a> {
         )
     }
 
-    /// The API server takes seconds to find the new datastore, and its cache answers meanwhile. So Pacemaker is asked in
-    /// that time, and the steps are among the first writes. An old view does no harm: each step names a version or a uid.
+    /// The datastore takes seconds to load, and the API server's cache answers meanwhile. So Pacemaker, which waits for the
+    /// datastore too, is asked in that time, and the steps are among the first writes. An old view does no harm: each step names a version or a uid.
     fn act_on_cache(&mut self, api: &dyn Api, now: Instant) -> Result<(), String> {
         let cache = &FromCache(api);
         let nodes: Arc<[NodeObject]> = node::list(cache)?.into();
@@ -267,10 +276,10 @@ impl<'a> Mover<'a> {
             peer: node::find(&nodes, self.peer).map(NodeObject::view),
             pods: pod::list(cache)?,
             leases: lease::list(cache, self.here, self.peer)?,
-            has_endpoints: self.withdrawal.is_due(),
             ..View::default()
         };
         let power = self.peer_power(&view, now)?;
+        self.has_used_cache = true;
         let Some(fencing) = power.fencing().filter(|_| view.peer.is_some()) else {
             return Ok(());
         };
@@ -326,12 +335,11 @@ impl<'a> Mover<'a> {
     /// Reads the fencer's history, and then the CIB. With a witness, both have to be of one run of Pacemaker.
     fn ask(&self) -> Result<(Fencings, PeerMembership), String> {
         let peer = &self.peer.name;
-        let read_run = || self.witness.then(|| pacemaker_run(self.runner)).transpose();
-        let run = read_run()?;
+        let run = self.read_run()?;
         let (history, confirmed) = self.history()?;
         let cib =
             fence::local_cib(self.runner, DEADLINE).map_err(|error| describe_error(&error))?;
-        if read_run()? != run {
+        if self.read_run()? != run {
             return Err("Pacemaker has just started again".into());
         }
         let join = self
@@ -377,7 +385,10 @@ impl<'a> Mover<'a> {
         steps: &[WorkloadStep],
         peer_is_off: bool,
     ) -> Result<(), String> {
-        use WorkloadStep::{Delete, SetUnready};
+        use WorkloadStep::{Delete, Mark, SetUnready};
+        let is_closed = node::find(nodes, self.peer).is_some_and(is_closed);
+        let (late_mark, steps): (Vec<_>, Vec<_>) =
+            (steps.iter().cloned()).partition(|step| is_closed && matches!(step, Mark { .. }));
         let select = |is: fn(&&WorkloadStep) -> bool| steps.iter().filter(is).cloned();
         let first = select(|step| !matches!(step, Delete(_) | SetUnready(_)));
         self.start_all(api, nodes, first, peer_is_off);
@@ -386,6 +397,10 @@ impl<'a> Mover<'a> {
         let deletions = select(|step| matches!(step, Delete(_)));
         self.start_all(api, nodes, deletions, peer_is_off);
         self.free_names(api, nodes);
+        if !late_mark.is_empty() {
+            self.slow.wait_for(|step| matches!(step, Delete(_)));
+            self.start_all(api, nodes, late_mark, peer_is_off);
+        }
         let last = select(|step| matches!(step, SetUnready(_)));
         self.start_all(api, nodes, last, peer_is_off);
         self.slow.finish()
@@ -413,11 +428,12 @@ impl<'a> Mover<'a> {
 
     /// Deletes the pods that this turn has had terminate. The server's answers stand for a new view of them.
     fn free_names(&mut self, api: &dyn Api, nodes: &Arc<[NodeObject]>) {
+        let peer = node::find(nodes, self.peer);
         let mut view = View {
-            peer: node::find(nodes, self.peer).map(NodeObject::view),
+            peer: peer.map(NodeObject::view),
             ..View::default()
         };
-        let mut is_marked = view.peer_is_tainted();
+        let mut repels_pods = view.peer_is_tainted() || peer.is_some_and(is_closed);
         self.slow.done.retain(|step| match step {
             WorkloadStep::Terminate(pod) => {
                 view.pods.push(Pod {
@@ -427,32 +443,42 @@ impl<'a> Mover<'a> {
                 false
             }
             _ => {
-                is_marked |= matches!(step, WorkloadStep::Mark { .. });
+                repels_pods |= matches!(step, WorkloadStep::Close(_) | WorkloadStep::Mark { .. });
                 true
             }
         });
         let fencing = self.evidence.as_ref().map(|(fencing, _)| &**fencing);
         let mut steps = plan(&view, fencing, self.policy);
         steps.retain(|step| matches!(step, WorkloadStep::Delete(_)));
-        if is_marked && !steps.is_empty() && self.is_still_fenced() {
+        if repels_pods && !steps.is_empty() && self.is_still_fenced() {
             self.start_all(api, nodes, steps, true);
         }
     }
 
     /// Whether the evidence still holds. A fencing stays in the history as long as Pacemaker runs, so the CIB tells that.
     fn is_still_fenced(&self) -> bool {
-        let is_same_run =
-            || pacemaker_run(self.runner).is_ok_and(|run| self.state.was_member_in(&run));
         !self.state.has_halt()
             && fence::local_cib(self.runner, DEADLINE)
                 .is_ok_and(|cib| cib.is_fenced(&self.peer.name))
-            && (!self.witness || is_same_run())
+            && (self.read_run()).is_ok_and(|run| self.state.evidence_holds(run.as_deref()))
+    }
+
+    /// The run of Pacemaker, which matters only with a witness.
+    fn read_run(&self) -> Result<Option<String>, String> {
+        self.witness.then(|| pacemaker_run(self.runner)).transpose()
     }
 }
 
+fn is_closed(node: &NodeObject) -> bool {
+    node.view().taint == Taint::Closed
+}
+
 fn precedes_deletion(step: &WorkloadStep) -> bool {
-    use WorkloadStep::{Mark, SetNodeUnready, Terminate};
-    matches!(step, Mark { .. } | SetNodeUnready(_) | Terminate(_))
+    use WorkloadStep::{Close, Mark, SetNodeUnready, Terminate};
+    matches!(
+        step,
+        Close(_) | Mark { .. } | SetNodeUnready(_) | Terminate(_)
+    )
 }
 
 /// `two-node-ha timeline` recognises these messages.
@@ -462,12 +488,8 @@ fn take(
     withdrawal: &Withdrawal,
     step: &WorkloadStep,
 ) -> Result<(), ApiError> {
-    let set_mark = |name: &str, fencing| {
-        nodes
-            .iter()
-            .filter(|node| node.name() == name)
-            .try_for_each(|node| node.set_mark(api, fencing))
-    };
+    let find = |name: &str| nodes.iter().find(|node| node.name() == name);
+    let set_mark = |name, fencing| find(name).map_or(Ok(()), |node| node.set_mark(api, fencing));
     match step {
         WorkloadStep::Unmark(node) => {
             set_mark(node, None)?;
@@ -480,6 +502,10 @@ fn take(
                 "released the lease {}, which its holder no longer renews",
                 lease.name
             );
+        }
+        WorkloadStep::Close(node) => {
+            find(node).map_or(Ok(()), |node| node.close(api))?;
+            tracing::info!(node, "{node} is off, and gets no new pods");
         }
         WorkloadStep::Mark { node, fencing } => {
             set_mark(node, Some(fencing))?;
@@ -502,8 +528,7 @@ fn take(
             tracing::info!(%pod, "deleted the terminating pod {pod}, since {} is off", pod.node);
         }
         WorkloadStep::SetNodeUnready(node) => {
-            let mut named = nodes.iter().filter(|object| object.name() == node);
-            named.try_for_each(|object| object.set_unready(api))?;
+            find(node).map_or(Ok(()), |node| node.set_unready(api))?;
             tracing::info!(node, "told Kubernetes that {node} is not ready");
         }
         WorkloadStep::SetUnready(pod) => {

@@ -16,7 +16,7 @@ use crate::thread::locked;
 /// The state of this node, as far as the thread depends on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Situation {
-    /// Whether a voter works here, on a volume that takes writes.
+    /// Whether a voter works here or loads its datastore, on a volume that takes writes.
     pub voter: bool,
     /// Whether DRBD is connected to the peer.
     pub connected: bool,
@@ -189,6 +189,11 @@ impl WorkloadState {
     /// Whether the peer was seen as a member in this run of Pacemaker, after the last contact.
     pub(super) fn was_member_in(&self, run: &str) -> bool {
         locked(&self.guarded).ledger.member_in() == Some(run)
+    }
+
+    /// See [`Ledger::still_holds`].
+    pub(super) fn evidence_holds(&self, run: Option<&str>) -> bool {
+        locked(&self.guarded).ledger.still_holds(run)
     }
 
     /// Asks Pacemaker, and returns the fencing which proves that the peer runs no pods.

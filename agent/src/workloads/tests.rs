@@ -103,6 +103,7 @@ fn turn(state: &WorkloadState, api: &ScriptedApi<'_>) -> Next {
 fn each_change_names_the_version_or_the_uid_and_other_taints_stay() {
     let root = tempfile::tempdir().unwrap();
     let mut api = cluster();
+    api.pods[0]["metadata"]["ownerReferences"][0]["kind"] = json!("ReplicaSet");
     api.pods.push(pod("cni", "beta", "DaemonSet"));
     api.pods[1]["spec"]["tolerations"] = json!([{"operator": "Exists"}]);
     api.leases = vec![

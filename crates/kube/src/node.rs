@@ -29,6 +29,9 @@ pub(super) const TAINT: [&str; 3] = [
     "NoExecute",
 ];
 
+/// The key of the taint that precedes that one, and only keeps new pods away.
+const CLOSED: &str = "two-node-ha/fenced";
+
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeObject {
@@ -125,10 +128,12 @@ impl NodeObject {
 
     pub fn view(&self) -> KubeNode {
         let tainted = self.spec.taints.iter().any(is_out_of_service);
+        let is_closed = self.spec.taints.iter().any(|taint| taint["key"] == CLOSED);
         KubeNode {
             name: self.name().to_owned(),
             ready: is_ready(&self.status.conditions),
             taint: match (tainted, self.metadata.annotations.marked.is_some()) {
+                (false, _) | (true, false) if is_closed => Taint::Closed,
                 (false, false) => Taint::Absent,
                 (true, true) => Taint::Ours,
                 (false, true) => Taint::Removed,
@@ -180,9 +185,20 @@ impl NodeObject {
         })
     }
 
-    /// Sets our taint and annotation in one write, or with `None` removes both.
+    /// Keeps new pods off the node until the next [`Self::set_mark`].
+    pub fn close(&self, api: &dyn Api) -> Result<(), ApiError> {
+        let mut taints = self.spec.taints.clone();
+        taints.push(json!({"key": CLOSED, "effect": "NoSchedule"}));
+        self.patch(api, json!({}), json!({"taints": taints}))
+    }
+
+    /// Sets our taint and annotation in one write, or with `None` removes both. A taint of somebody else's stays theirs.
     pub fn set_mark(&self, api: &dyn Api, fencing: Option<&str>) -> Result<(), ApiError> {
         let mut taints = self.spec.taints.clone();
+        taints.retain(|taint| taint["key"] != CLOSED);
+        if self.metadata.annotations.marked.is_none() && taints.iter().any(is_out_of_service) {
+            return self.patch(api, json!({}), json!({"taints": taints}));
+        }
         taints.retain(|taint| !is_out_of_service(taint));
         taints.extend(
             fencing.map(|_| json!({"key": TAINT[0], "value": TAINT[1], "effect": TAINT[2]})),
@@ -281,7 +297,7 @@ impl NodeObject {
         let mut taints = self.spec.taints.clone();
         taints.retain(|taint| {
             let key = taint["key"].as_str().unwrap_or_default();
-            !["node.kubernetes.io/", "node.cilium.io/"]
+            !["node.kubernetes.io/", "node.cilium.io/", CLOSED]
                 .iter()
                 .any(|own| key.starts_with(own))
         });

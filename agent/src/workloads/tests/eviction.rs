@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use two_node_ha_command::Runner as _;
-use two_node_ha_kube::KubeClient;
 use two_node_ha_kube::served::Served;
+use two_node_ha_kube::{Api, ApiError, KubeClient, Method};
 
 use super::*;
 use crate::view::kubernetes::scale::compare;
@@ -51,6 +51,62 @@ fn a_name_is_freed_in_the_same_turn_only_if_the_pod_terminates_and_the_peer_is_s
         let mut mover = Mover::new(&config, &runner, &state).unwrap();
         mover.turn(&api, Instant::now());
         assert_eq!(list_graces(&api), graces, "{trouble}");
+    }
+}
+
+#[test]
+fn a_node_evicts_only_after_the_deletion_of_its_statefulsets_pods_and_keeps_no_taint_of_ours() {
+    let root = tempfile::tempdir().unwrap();
+    let (state, mut api) = (started(&root), cluster());
+    let closing = json!({"key": "two-node-ha/fenced", "effect": "NoSchedule"});
+    let theirs = node("beta")["spec"]["taints"][0].clone();
+    let play = |api: &ScriptedApi<'_>| {
+        turn(&state, api);
+        let changes = api.changes.take().into_iter();
+        Vec::from_iter(changes.map(|(_, body)| body["spec"]["taints"].clone()))
+    };
+    assert_eq!(play(&api), [json!([theirs, closing]), Value::Null]);
+    api.nodes[1]["spec"]["taints"] = json!([theirs, closing]);
+    assert_eq!(play(&api), [Value::Null, json!([theirs, taint()])]);
+
+    state.contact();
+    assert_eq!(play(&api), [json!([theirs])]);
+    // Somebody else has marked the node meanwhile.
+    api.nodes[1]["spec"]["taints"] = json!([closing, taint()]);
+    assert_eq!(play(&api), [json!([taint()])]);
+}
+
+#[test]
+fn pacemaker_is_asked_once_while_the_datastore_loads() {
+    let root = tempfile::tempdir().unwrap();
+    let (config, runner, state) = (config(), pacemaker("success", ""), started(&root));
+    let mut mover = Mover::new(&config, &runner, &state).unwrap();
+    mover.stand_by(false);
+    let api = OnlyCache(cluster());
+    mover.turn(&api, Instant::now());
+    assert_eq!(api.0.requests(), [PATCH_BETA, DELETE]);
+    let asked = runner.calls().len();
+    assert_eq!(mover.turn(&api, Instant::now()), Next::Soon);
+    assert_eq!(runner.calls().len(), asked);
+}
+
+/// An API server that fails each read that needs the datastore.
+struct OnlyCache<'a>(ScriptedApi<'a>);
+
+impl Api for OnlyCache<'_> {
+    fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Vec<u8>, ApiError> {
+        match query.contains(&("resourceVersion", "0")) || !query.contains(&("continue", "")) {
+            true => self.0.get(path, query),
+            false => ScriptedApi {
+                on_request: Some(&|_| Some(500)),
+                ..cluster()
+            }
+            .get(path, query),
+        }
+    }
+
+    fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
+        self.0.change(method, path, body)
     }
 }
 

@@ -144,6 +144,15 @@ impl Ledger {
         self.answer_is_current = true;
     }
 
+    /// Whether the fencing that [`Self::answered`] has returned still counts, if the CIB has had the peer as fenced just now.
+    /// `run` is that of Pacemaker after that reading, in a pair with a witness. A halt needs a whole new answer.
+    #[must_use]
+    pub fn still_holds(&self, run: Option<&str>) -> bool {
+        self.spent.is_some()
+            && self.halt.is_none()
+            && run.is_none_or(|run| self.member_in() == Some(run))
+    }
+
     /// Takes Pacemaker's answer, and returns the fencing or the halt which proves that the peer runs no pods.
     pub fn answered(&mut self, fencings: &Fencings) -> Option<String> {
         if !std::mem::take(&mut self.answer_is_current) || fencings.pending {

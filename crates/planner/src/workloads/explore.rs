@@ -39,6 +39,10 @@ enum Agent {
     HasHistory(View, Fencings),
     HasCib(View, Fencings),
     Sending(Vec<WorkloadStep>),
+    /// The server has answered that the pod terminates. These steps are left.
+    Terminated(Vec<WorkloadStep>),
+    /// After that, the CIB has had the peer as fenced.
+    StillFenced(Vec<WorkloadStep>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -111,6 +115,10 @@ enum Without {
     Ticket,
     /// A halt counts after the peer has joined again.
     Join,
+    /// A pod is deleted in the turn that has had it terminate, without another look at the CIB.
+    SecondCib,
+    /// The same without another look at the ledger.
+    SecondLedger,
 }
 
 impl World {
@@ -349,20 +357,41 @@ impl World {
                 }
                 Agent::Sending(plan(&view, fencing.as_deref(), PodFailover::Fenced))
             }
+            Agent::Terminated(steps) => {
+                let is_fenced = self.membership == Membership::Fenced;
+                match is_fenced || without == Without::SecondCib {
+                    true => Agent::StillFenced(steps),
+                    false => Agent::Sending(steps),
+                }
+            }
+            Agent::StillFenced(steps) => {
+                let run = self.witness.as_ref().map(|x| x.run.to_string());
+                let holds = self.ledger.still_holds(run.as_deref());
+                let pod = (self.pod.clone()).filter(|_| holds || without == Without::SecondLedger);
+                Agent::Sending(
+                    pod.map(WorkloadStep::Delete)
+                        .into_iter()
+                        .chain(steps)
+                        .collect(),
+                )
+            }
             Agent::Sending(steps) if steps.is_empty() => Agent::Idle,
             Agent::Sending(mut steps) => {
                 match steps.remove(0) {
-                    WorkloadStep::Mark { .. }
+                    WorkloadStep::Close(_) | WorkloadStep::Mark { .. }
                         if self.node_changed && without != Without::NodeVersion => {}
-                    WorkloadStep::Mark { .. } if self.kubelet_runs => {
+                    WorkloadStep::Close(_) | WorkloadStep::Mark { .. } if self.kubelet_runs => {
                         return Err("a running node is tainted");
                     }
+                    WorkloadStep::Close(_) => self.taint = Taint::Closed,
                     WorkloadStep::Mark { .. } => self.taint = Taint::Ours,
                     WorkloadStep::Unmark(_) => self.taint = Taint::Absent,
                     WorkloadStep::Terminate(_) => {
                         self.pod
                             .iter_mut()
                             .for_each(|pod| pod.terminating = Some(30));
+                        self.agent = Agent::Terminated(steps);
+                        return Ok(());
                     }
                     WorkloadStep::Delete(_) if self.container_runs => {
                         return Err("a name runs twice");
@@ -381,7 +410,7 @@ impl World {
 
     /// The world after the agent has had three undisturbed turns.
     fn settled(mut self) -> Self {
-        (0..24)
+        (0..30)
             .try_for_each(|_| self.act(Without::Nothing))
             .unwrap();
         self
@@ -485,6 +514,8 @@ fn each_safeguard_is_needed() {
         Without::Cib,
         Without::SavedLedger,
         Without::NodeVersion,
+        Without::SecondCib,
+        Without::SecondLedger,
     ] {
         assert!(explore(without, None).is_err(), "{without:?}");
     }

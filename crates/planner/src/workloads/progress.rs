@@ -39,7 +39,7 @@ impl Progress {
         let resumed = view
             .peer
             .as_ref()
-            .is_some_and(|peer| peer.taint == Taint::Ours);
+            .is_some_and(|peer| matches!(peer.taint, Taint::Closed | Taint::Ours));
         let (starting, earlier): (Vec<_>, Vec<_>) = view
             .pods
             .iter()

@@ -20,6 +20,9 @@ pub enum WorkloadStep {
     Withdraw(String),
     /// Releases a dead leader's lease. Nothing acts on the taint until there is a new leader.
     Release(Lease),
+    /// Keeps new pods off the node of this name, while those of StatefulSets are deleted before the mark. Kubernetes evicts
+    /// by name alone, so it could end the replacement of a pod that is deleted after the mark.
+    Close(String),
     /// Sets taint and annotation. Kubernetes then evicts the node's pods, and detaches their volumes without waiting.
     Mark {
         /// The node's name.
@@ -66,10 +69,17 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
         view.has_endpoints
             .then(|| WorkloadStep::Withdraw(peer.name.clone())),
     );
+    let mark = WorkloadStep::Mark {
+        node: peer.name.clone(),
+        fencing: fencing.to_owned(),
+    };
+    let has_name_to_free = |pod: &Pod| {
+        view.is_on_peer(pod) && pod.keeps_name && !pod.stays && pod.terminating != Some(0)
+    };
     if matches!(peer.taint, Taint::Absent | Taint::Removed) {
-        steps.push(WorkloadStep::Mark {
-            node: peer.name.clone(),
-            fencing: fencing.to_owned(),
+        steps.push(match view.pods.iter().any(has_name_to_free) {
+            true => WorkloadStep::Close(peer.name.clone()),
+            false => mark.clone(),
         });
     }
     // After the mark, which names the Node's version. Before the evicted pods go, which leaves CoreDNS on one node.
@@ -91,6 +101,8 @@ pub fn plan(view: &View, fencing: Option<&str>, policy: PodFailover) -> Vec<Work
             Some(0) | None => {}
         }
     }
+    // Whether the deletions succeed or not: a webhook that refuses one must not keep the other pods.
+    steps.extend((peer.taint == Taint::Closed).then_some(mark));
     steps
 }
 
@@ -122,6 +134,6 @@ pub fn is_overdue(lease: &Lease) -> bool {
 /// The step that removes what is ours from a node, if there is anything.
 #[must_use]
 pub fn unmark(node: &KubeNode) -> Option<WorkloadStep> {
-    matches!(node.taint, Taint::Ours | Taint::Removed)
+    matches!(node.taint, Taint::Closed | Taint::Ours | Taint::Removed)
         .then(|| WorkloadStep::Unmark(node.name.clone()))
 }

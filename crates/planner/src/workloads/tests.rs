@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use two_node_ha_config::PodFailover::{Fenced, Never};
 
-use super::WorkloadStep::{Delete, Mark, Release, SetUnready, Terminate, Unmark};
+use super::WorkloadStep::{Close, Delete, Mark, Release, SetUnready, Terminate, Unmark};
 use super::*;
 
 /// A ready pod, whose controller is named by the first letter.
@@ -86,10 +86,7 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
             Release(view.leases[0].clone()),
             Release(view.leases[1].clone()),
             WorkloadStep::Withdraw("beta".into()),
-            Mark {
-                node: "beta".into(),
-                fencing: "noon".into(),
-            },
+            Close("beta".into()),
             Delete(view.pods[0].clone()),
             SetUnready(view.pods[1].clone()),
             SetUnready(view.pods[7].clone()),
@@ -100,12 +97,31 @@ fn after_a_fencing_only_dead_leases_and_the_peers_pods_are_touched() {
 }
 
 #[test]
+fn the_mark_follows_the_deletion_of_each_pod_whose_replacement_has_its_name() {
+    let mark = Mark {
+        node: "beta".into(),
+        fencing: "noon".into(),
+    };
+    let steps = |taint, pod: &Pod| plan(&view(taint, &[pod.clone()]), Some("noon"), Fenced);
+    let named = |grace| Pod {
+        keeps_name: true,
+        ..terminating("db-0", "beta", grace)
+    };
+    let (db, web) = (named(30), terminating("web", "beta", 30));
+    let close = Close("beta".into());
+    assert_eq!(steps(Taint::Absent, &db), [close, Delete(db.clone())]);
+    assert_eq!(steps(Taint::Closed, &db), [Delete(db), mark.clone()]);
+    assert_eq!(steps(Taint::Absent, &web), [mark.clone(), Delete(web)]);
+    assert_eq!(steps(Taint::Absent, &named(0)), [mark]);
+}
+
+#[test]
 fn without_evidence_or_with_never_only_our_own_marks_are_removed() {
     for (fencing, policy) in [(None, Fenced), (Some("noon"), Never)] {
         for taint in [Taint::Absent, Taint::Foreign] {
             assert_eq!(plan(&busy(taint), fencing, policy), []);
         }
-        for taint in [Taint::Ours, Taint::Removed] {
+        for taint in [Taint::Closed, Taint::Ours, Taint::Removed] {
             assert_eq!(plan(&busy(taint), fencing, policy), [Unmark("beta".into())]);
         }
     }

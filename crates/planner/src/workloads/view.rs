@@ -59,6 +59,8 @@ pub enum Taint {
     /// Neither taint nor annotation.
     #[default]
     Absent,
+    /// Only [another taint of ours](super::WorkloadStep::Close), which evicts nothing.
+    Closed,
     /// Both.
     Ours,
     /// Only the annotation: somebody has removed our taint.
