@@ -34,6 +34,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use config_file::Selection;
+use two_node_ha_config::VolumeKind;
 use two_node_ha_node::Paths;
 
 use crate::internal::{Caller, offers};
@@ -132,8 +133,13 @@ fn main() -> ExitCode {
     if let Some(action) = units::voter::called("voter", std::env::args_os()) {
         return units::voter::run(action.as_ref());
     }
-    if let Some(action) = units::voter::called("storage", std::env::args_os()) {
-        return units::storage::run(action.as_ref());
+    for (name, kind) in [
+        ("volume", VolumeKind::Datastore),
+        ("storage", VolumeKind::Storage),
+    ] {
+        if let Some(action) = units::voter::called(name, std::env::args_os()) {
+            return units::mount::run(kind, action.as_ref());
+        }
     }
     let line = in_order(std::env::args_os());
     let words = line.get(1..).unwrap_or_default();

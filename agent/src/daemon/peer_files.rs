@@ -85,6 +85,7 @@ pub(super) fn publish(shared: &Shared, report: Report) {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        version: None,
         api_answers: None,
         room: None,
         backup: None,

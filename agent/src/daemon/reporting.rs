@@ -107,6 +107,7 @@ pub(super) fn status(snapshot: &Snapshot) -> Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        version: Some(env!("CARGO_PKG_VERSION").into()),
         api_answers: None,
         room: None,
         backup: None,

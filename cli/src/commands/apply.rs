@@ -26,7 +26,7 @@ use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
-use crate::setup::{change, forwarder};
+use crate::setup::{change, forwarder, swap};
 use crate::site::Site;
 use crate::tasks::Overwrite;
 pub(super) use growth::Outcome;
@@ -230,7 +230,7 @@ impl Work {
                 .and_then(|before| file::of_storage(&before, paths, None))
                 .map(|file| paths.at(&file.path)),
             joined: true,
-            xml: cluster::wanted(config, paths),
+            xml: cluster::wanted(config),
             cluster: None,
             left: Vec::new(),
         };
@@ -254,13 +254,16 @@ impl Work {
             }
             ClusterState::New => {
                 // The storage is added to a pair that runs.
-                work.xml = cluster::wanted(&config.without_storage(), paths);
+                work.xml = cluster::wanted(&config.without_storage());
                 work.cluster = Some(Load::First);
             }
             ClusterState::Drift(change) if storage::is_added_by(&change) => work
                 .left
                 .push("the storage is not set up yet: run this again".into()),
-            ClusterState::Drift(change) => work.change(change, interrupt),
+            ClusterState::Drift(change) => match swap::require_agent_on_peer(site, &change) {
+                Ok(()) => work.change(change, interrupt),
+                Err(why) => work.left.push(why),
+            },
         }
         Ok(work)
     }

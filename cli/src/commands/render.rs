@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use two_node_ha_config::Host;
 use two_node_ha_node::Paths;
 use two_node_ha_render::drbd::Generation;
-use two_node_ha_render::pacemaker::{self, Unmounting};
+use two_node_ha_render::pacemaker;
 use two_node_ha_render::{corosync, multipath};
 
 use crate::config_file::{located, read};
@@ -60,10 +60,9 @@ enum Component {
         /// How to write them.
         #[arg(long, value_enum, default_value_t = Format::CibXml)]
         format: Format,
-        /// For which resource-agents. `auto` looks at the Filesystem agent of this machine, and takes
-        /// 4.12, which every later one understands, if there is none.
-        #[arg(long, value_enum, default_value_t = Agents::Auto)]
-        resource_agents: Agents,
+        /// Has no effect: the resources fit every version of resource-agents.
+        #[arg(long, hide = true, value_parser = ["auto", "4.12", "4.13"])]
+        resource_agents: Option<String>,
     },
     /// Print a file for /etc/multipath/conf.d.
     Multipath,
@@ -76,17 +75,6 @@ enum Drbd {
     V84,
     #[value(name = "9")]
     V9,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Agents {
-    Auto,
-    /// And before.
-    #[value(name = "4.12")]
-    V412,
-    /// And later.
-    #[value(name = "4.13")]
-    V413,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -143,16 +131,8 @@ fn rendered(args: &Args) -> Result<String, Failure> {
             (text, secret.map(|_| "DRBD's shared secret"))
         }
         Component::Corosync => (corosync::render(&c), None),
-        Component::Pacemaker {
-            format,
-            resource_agents,
-        } => {
-            let unmounting = match resource_agents {
-                Agents::V412 => Unmounting::NoSignals,
-                Agents::V413 => Unmounting::Signals,
-                Agents::Auto => rendered::unmounting(&paths),
-            };
-            let model = pacemaker::model(&c, unmounting);
+        Component::Pacemaker { format, .. } => {
+            let model = pacemaker::model(&c);
             let text = match format {
                 Format::CibXml => pacemaker::cib::render(&model),
                 Format::Crm => pacemaker::crm::render(&model)?,

@@ -29,7 +29,7 @@ pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
 
 fn resources(node: &Node<'_>) -> Finding {
     const CHECK: &str = "resources";
-    let wanted = cluster::wanted(node.config, node.paths);
+    let wanted = cluster::wanted(node.config);
     match cluster::state(node.runner, node.config, &wanted) {
         ClusterState::Drift(change) if change.drifts.is_empty() => {
             Finding::good(CHECK, "they match the configuration")
@@ -184,7 +184,7 @@ mod tests {
              <nodes>{nodes}</nodes><resources/><status code=\"0\" message=\"OK\"/></pacemaker-result>"
         );
         assert!(status.contains(from), "{from}");
-        let cib = cluster::wanted(&config, &paths)
+        let cib = cluster::wanted(&config)
             .replace("</constraints>", &format!("{constraint}</constraints>"));
         let runner = Scripted::new()
             .answer("crm_mon", 0, status.replacen(from, to, 1))

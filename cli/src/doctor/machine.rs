@@ -49,14 +49,10 @@ const PROGRAMS: [Program; 3] = [
     },
 ];
 
-/// Pacemaker's resource agents, and the packages that provide them. On Ubuntu 24.04 the first is packaged separately
-/// from `resource-agents-base`.
+/// Pacemaker's resource agents, and the packages that provide them.
 const AGENTS: [(&str, &str); 3] = [
-    (
-        "heartbeat/Filesystem",
-        "resource-agents-extra (or resource-agents)",
-    ),
     ("linbit/drbd", "drbd-utils"),
+    ("two-node-ha/volume", "two-node-ha"),
     ("two-node-ha/voter", "two-node-ha"),
 ];
 
@@ -434,7 +430,7 @@ mod tests {
                 },
                 "resource agents",
                 Bad,
-                "resource-agents-extra",
+                "drbd-utils",
             ),
             (
                 Machine {

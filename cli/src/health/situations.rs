@@ -48,6 +48,7 @@ pub fn agents() -> [Status; 2] {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        version: None,
         api_answers: None,
         room: None,
         backup: None,

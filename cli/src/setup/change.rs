@@ -2,12 +2,13 @@
 
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_command::{Call, Exit, Runner, describe_error};
+use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::{Config, FloatingAddress};
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::{Change, Drift, query};
 
-use super::cluster::{COMMAND, away, compared, load};
+use super::cluster::{away, compared, load, patch};
+use super::swap;
 use crate::waiting::waiting_for;
 
 /// How long a replaced resource may take to stop. The resource's own stop time-outs expire earlier, and cause fencing.
@@ -38,14 +39,18 @@ pub fn make(
     let deleted = now.drifts.iter().filter(|drift| stops_address(drift));
     let addresses = deleted.filter_map(|drift| drift.owner.clone());
     let stops: Vec<String> = now.stops.iter().cloned().chain(addresses).collect();
+    let apply = |change: &str| match &now.swaps {
+        Some(resource) => swap::apply(runner, resource, change),
+        None => patch(runner, change),
+    };
     if stops.is_empty() {
-        return patch(runner, &now.patch);
+        return apply(&now.patch);
     }
     let bans = Bans::new(config, &stops);
     load(runner, &bans.xml)?;
     let made = stopped(runner, &stops)
         .and_then(|()| compared(runner, wanted))
-        .and_then(|change| patch(runner, &bans.lifted(&change.patch)));
+        .and_then(|change| apply(&bans.lifted(&change.patch)));
     if made.is_err() {
         // Lift the bans. If that fails too, they expire by themselves.
         let _ = patch(runner, &bans.lifted(NOTHING));
@@ -130,33 +135,12 @@ fn stopped(runner: &dyn Runner, resources: &[String]) -> Result<(), String> {
     })
 }
 
-/// Makes Pacemaker apply all of the patch, or nothing.
-fn patch(runner: &dyn Runner, patch: &str) -> Result<(), String> {
-    // The patch goes through standard input, because it may contain the passwords of fence devices.
-    let call = Call::new("cibadmin", COMMAND)
-        .args(["--patch", "--xml-pipe"])
-        .input(patch);
-    let output = runner.run(&call).map_err(|error| describe_error(&error))?;
-    if output.exit == Exit::Code(0) {
-        return Ok(());
-    }
-    // Report only the line with the reason: cibadmin also prints the whole configuration, including passwords.
-    let said = String::from_utf8_lossy(&output.stderr);
-    let why = said.lines().find(|line| line.starts_with("Call failed"));
-    Err(format!(
-        "Pacemaker has changed nothing: `{call}` ended with {}: {}",
-        output.exit,
-        why.unwrap_or("it gave no reason")
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use two_node_ha_command::Output;
     use two_node_ha_command::scripted::Scripted;
-    use two_node_ha_node::Paths;
+    use two_node_ha_command::{Exit, Output};
     use two_node_ha_pacemaker::change;
     use two_node_ha_planner::world;
 
@@ -183,7 +167,7 @@ mod tests {
     #[test]
     fn a_renamed_file_system_is_replaced_once_the_old_one_has_stopped_in_one_change() {
         let config = world::config();
-        let wanted = cluster::wanted(&config, &Paths::rooted("/nowhere".into()));
+        let wanted = cluster::wanted(&config);
         let name = config.pacemaker.fs_resource.as_str();
         let before = wanted.replace(name, "before");
         let shown = change(&before, &wanted).unwrap();
@@ -213,14 +197,14 @@ mod tests {
 
     #[test]
     fn an_address_is_deleted_only_once_it_has_stopped() {
-        let (mut config, paths) = (world::config(), Paths::rooted("/nowhere".into()));
-        let wanted = cluster::wanted(&config, &paths);
+        let mut config = world::config();
+        let wanted = cluster::wanted(&config);
         config.addresses.push(FloatingAddress {
             ip: [192, 0, 2, 9].into(),
             prefix: 24,
             nic: None,
         });
-        let before = cluster::wanted(&config, &paths);
+        let before = cluster::wanted(&config);
         let shown = change(&before, &wanted).unwrap();
         let deletes = |status: String| {
             let runner =
@@ -245,7 +229,7 @@ mod tests {
     #[test]
     fn a_cib_changed_since_the_preview_is_refused_and_errors_hide_passwords() {
         let config = world::config();
-        let wanted = cluster::wanted(&config, &Paths::rooted("/nowhere".into()));
+        let wanted = cluster::wanted(&config);
         let older = wanted.replace("value=\"stop\"", "value=\"ignore\"");
         let shown = change(&older, &wanted).unwrap();
         let with = |cib: String| {

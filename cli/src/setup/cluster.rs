@@ -2,14 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use two_node_ha_command::{Call, Error as Unanswered, Runner, describe_error, succeed};
+use two_node_ha_command::{Call, Error as Unanswered, Exit, Runner, describe_error, succeed};
 use two_node_ha_config::{Config, format_time};
 use two_node_ha_host::wait;
-use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::{Change, Drift, change, query};
 use two_node_ha_render::pacemaker;
-
-use super::rendered;
 
 /// How long a command of Pacemaker's may take.
 pub(super) const COMMAND: Duration = Duration::from_secs(60);
@@ -57,8 +54,8 @@ pub fn settled(
 }
 
 /// What the configuration wants, as XML for [`load`].
-pub fn wanted(config: &Config, paths: &Paths) -> String {
-    pacemaker::cib::render(&pacemaker::model(config, rendered::unmounting(paths)))
+pub fn wanted(config: &Config) -> String {
+    pacemaker::cib::render(&pacemaker::model(config))
 }
 
 /// Compares the cluster with `wanted`.
@@ -119,6 +116,26 @@ pub fn load(runner: &dyn Runner, xml: &str) -> Result<(), String> {
         .args(["--xml-pipe"])
         .input(xml);
     succeed(runner, &call).map(drop)
+}
+
+/// Makes Pacemaker apply all of the patch, or nothing.
+pub(super) fn patch(runner: &dyn Runner, patch: &str) -> Result<(), String> {
+    // The patch goes through standard input, because it may contain the passwords of fence devices.
+    let call = Call::new("cibadmin", COMMAND)
+        .args(["--patch", "--xml-pipe"])
+        .input(patch);
+    let output = runner.run(&call).map_err(|error| describe_error(&error))?;
+    if output.exit == Exit::Code(0) {
+        return Ok(());
+    }
+    // Report only the line with the reason: cibadmin also prints the whole configuration, including passwords.
+    let said = String::from_utf8_lossy(&output.stderr);
+    let why = said.lines().find(|line| line.starts_with("Call failed"));
+    Err(format!(
+        "Pacemaker has changed nothing: `{call}` ended with {}: {}",
+        output.exit,
+        why.unwrap_or("it gave no reason")
+    ))
 }
 
 /// Adds a temporary ban to the initial CIB XML that keeps the volume off the peer, because the data is on `node`.
@@ -196,7 +213,7 @@ mod tests {
     #[test]
     fn a_cluster_is_new_right_or_drifted_and_away_while_a_node_is_missing() {
         let config = world::config();
-        let wanted = wanted(&config, &Paths::rooted("/nowhere".into()));
+        let wanted = wanted(&config);
         let [one, two] = &config.nodes;
         let both = [one.name.as_str(), two.name.as_str()];
         let state = |online: &[&str], cib: &str| state(&cluster(online, cib), &config, &wanted);
@@ -260,7 +277,7 @@ mod tests {
     #[test]
     fn the_first_load_keeps_the_volume_from_the_other_node_in_the_same_change() {
         let config = world::config();
-        let xml = wanted(&config, &Paths::rooted("/nowhere".into()));
+        let xml = wanted(&config);
         let until = SystemTime::UNIX_EPOCH + Duration::from_secs(900);
         let first = first_on(&xml, &config, "haone", until);
         let drift = |cib: &str, wanted: &str| change(cib, wanted).unwrap().drifts;

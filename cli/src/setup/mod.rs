@@ -12,4 +12,5 @@ pub mod found;
 pub mod offline_volume;
 pub mod rendered;
 pub mod saved_cib;
+pub mod swap;
 pub mod watchdog;

@@ -1,4 +1,4 @@
-//! Adapts the generated configuration to the installed versions of DRBD and the resource agents.
+//! Adapts the generated configuration to the installed version of DRBD.
 
 pub mod secret;
 
@@ -7,26 +7,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use two_node_ha_config::Config;
-use two_node_ha_node::Paths;
 use two_node_ha_render::drbd::{self, Generation};
-use two_node_ha_render::pacemaker::Unmounting;
 
 /// Renders DRBD's resource file for the given DRBD version, or else for the version that runs here.
 pub fn drbd(config: &Config, generation: Option<Generation>, secret: Option<&str>) -> String {
     let running = || running_drbd().unwrap_or(Generation::V84);
     drbd::render(config, generation.unwrap_or_else(running), secret)
-}
-
-/// Detects the features of this machine's Filesystem agent from the metadata in its script.
-pub fn unmounting(paths: &Paths) -> Unmounting {
-    let agent = paths.at(Path::new("/usr/lib/ocf/resource.d/heartbeat/Filesystem"));
-    let knows = fs::read_to_string(agent)
-        .is_ok_and(|text| text.contains("<parameter name=\"term_signals\">"));
-    if knows {
-        Unmounting::Signals
-    } else {
-        Unmounting::NoSignals
-    }
 }
 
 /// The version (8.4 or 9) of the DRBD module that is loaded, or that would be loaded.
@@ -78,25 +64,6 @@ mod tests {
             Some(Generation::V9)
         );
         assert_eq!(from_proc(""), None);
-    }
-
-    #[test]
-    fn the_installed_filesystem_agent_is_asked_what_it_knows_and_none_is_an_old_one() {
-        let dir = tempfile::tempdir().unwrap();
-        let paths = Paths::rooted(dir.path().to_path_buf());
-        assert_eq!(unmounting(&paths), Unmounting::NoSignals);
-        let agent = dir.path().join("usr/lib/ocf/resource.d/heartbeat");
-        fs::create_dir_all(&agent).unwrap();
-        let agent = agent.join("Filesystem");
-        // resource-agents 4.12.0, then 4.16.0.
-        fs::write(
-            &agent,
-            "for sig in TERM KILL; do\n<parameter name=\"force_unmount\">",
-        )
-        .unwrap();
-        assert_eq!(unmounting(&paths), Unmounting::NoSignals);
-        fs::write(&agent, "<parameter name=\"term_signals\">\n<longdesc").unwrap();
-        assert_eq!(unmounting(&paths), Unmounting::Signals);
     }
 
     #[test]

@@ -25,7 +25,7 @@ impl Node<'_> {
         let present = configuration::compare(paths, self.toml)?;
         let look = |database| directories(paths, config, database, false);
         let found: Vec<_> = config.k8s.databases().map(look).collect();
-        let xml = cluster::wanted(config, paths);
+        let xml = cluster::wanted(config);
         let secret = secret::there(config, paths)?;
         let backing = self.backing_path();
         let below = backing.parent().unwrap_or(Path::new("/"));

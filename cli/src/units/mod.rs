@@ -6,10 +6,10 @@ pub mod failover;
 pub mod forwarder;
 pub mod gate;
 pub mod loopdev;
+pub mod mount;
 pub mod relieve;
 pub mod returning;
 pub mod shutdown;
-pub mod storage;
 pub mod voter;
 pub mod witness;
 

@@ -84,9 +84,7 @@ impl World {
             }
             ["crm_mon", ..] => self.crm_mon(),
             ["cibadmin", "--query", "--scope", "constraints"] => "<constraints/>".into(),
-            ["cibadmin", ..] if words.contains(&"--query") => {
-                cluster::wanted(&self.config, &m.paths)
-            }
+            ["cibadmin", ..] if words.contains(&"--query") => cluster::wanted(&self.config),
             ["drbdsetup", "events2", ..] => self.events(node),
             ["drbdadm", ..] if !m.at("/etc/drbd.d/r0.res").exists() => {
                 return Some(Err("no resources defined".into()));

@@ -9,6 +9,7 @@ use crate::drift::{Drift, carries_datastore, of};
 use crate::obsolete::{Obsolete, is_resource, key, outermost};
 use crate::parse::{Error, document};
 use crate::patch::Patch;
+use crate::swap;
 
 /// The result of [`change`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub struct Change {
     /// Deleted resources that hold the volume or the voter. These resources have to be stopped first: Pacemaker would
     /// start their replacements beside them.
     pub stops: Vec<String>,
+    /// The resource that gets another agent while it runs: see [`swap`].
+    pub swaps: Option<String>,
     /// The reasons why the change cannot be made.
     pub held: Vec<Blocker>,
     /// The whole change, for `cibadmin --patch --xml-pipe`. The patch may contain the passwords of fence devices.
@@ -81,6 +84,7 @@ pub fn change(cib: &str, wanted: &str) -> Result<Change, Error> {
         .filter(|resource| resource.descendants().any(carries_datastore));
     let id = |element: &Element<'_, '_>| element.attribute("id").unwrap_or_default().to_owned();
     Ok(Change {
+        swaps: swap::find(configuration, model.root_element(), &mut work.drifts),
         stops: stops.map(|resource| id(&topmost(*resource))).collect(),
         held: held
             .iter()

@@ -28,6 +28,7 @@ mod patch;
 pub mod query;
 mod returning;
 mod status;
+pub mod swap;
 mod verdict;
 mod xml;
 

@@ -9,6 +9,7 @@ use std::collections::HashSet;
 use roxmltree::Node as Element;
 
 use crate::manual_constraint::expires;
+use crate::swap::OF_FILESYSTEM;
 
 /// The constraints that are always rendered. The resources that they name are ours.
 const CONSTRAINTS: [&str; 4] = [
@@ -86,7 +87,9 @@ impl<'a, 'i> Obsolete<'a, 'i> {
                 ["provider", "type"].map(|name| resource.attribute(name).map(str::to_owned));
             let place = match resource.attribute("type")? {
                 "drbd" => parameter(resource, "drbd_resource")?,
-                "Filesystem" => parameter(resource, "device")?,
+                "Filesystem" | "volume" => {
+                    return Some(([None, None], parameter(resource, "device")?));
+                }
                 "voter" => String::new(),
                 _ => return None,
             };
@@ -142,8 +145,8 @@ impl<'a, 'i> Obsolete<'a, 'i> {
         let Some(today) = today else { return false };
         let may_go = match (today.attribute("class"), today.attribute("type"), set) {
             (Some("stonith"), _, "instance_attributes") => true,
-            (_, Some("Filesystem"), "instance_attributes") => {
-                ["options", "term_signals", "force_unmount", "fast_stop"].contains(&name)
+            (_, Some("volume"), "instance_attributes") => {
+                name == "options" || OF_FILESYSTEM.contains(&name)
             }
             (_, Some("IPaddr2"), "instance_attributes") => name == "nic",
             (_, Some("voter"), "meta_attributes") => name == "priority",
@@ -302,7 +305,7 @@ fn is_our_operation(resource: Element<'_, '_>, op: Element<'_, '_>) -> bool {
     // Whether any version rendered this interval. DRBD's monitor intervals are configurable, so any value may be ours.
     let ever = match (name, resource.attribute("type")) {
         ("monitor", Some("drbd")) => true,
-        ("monitor", Some("Filesystem")) => interval == "20s",
+        ("monitor", Some("Filesystem" | "volume")) => interval == "20s",
         ("monitor", Some("voter" | "two-node-ha-k8s-failover")) => interval == "15s",
         ("monitor", _) => interval == "60s",
         ("start" | "stop" | "promote" | "demote" | "notify", _) => true,

@@ -173,6 +173,7 @@ fn resource(
         active: flag(element, "active"),
         failed: flag(element, "failed"),
         blocked: flag(element, "blocked"),
+        managed: flag(element, "managed"),
         changing: matches!(element.attribute("role"), Some("Starting" | "Stopping")),
         promoted: matches!(element.attribute("role"), Some("Promoted" | "Master")),
         node: None,

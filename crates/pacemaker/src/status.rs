@@ -70,6 +70,9 @@ pub struct ResourceInstance {
     pub failed: bool,
     /// Whether Pacemaker leaves the instance alone until somebody cleans it up.
     pub blocked: bool,
+    /// Whether Pacemaker may start and stop it.
+    #[serde(skip)]
+    pub managed: bool,
     /// Whether it is starting or stopping.
     #[serde(skip)]
     pub changing: bool,

@@ -73,6 +73,9 @@ pub struct Status {
     /// The version of the etcd that is installed on this node, if etcd is the datastore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd_version: Option<String>,
+    /// The version of two-node-ha. 0.5.0 does not tell it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// Whether this node's API server has answered since the node has got its role. `None` if the agent cannot ask it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_answers: Option<bool>,

@@ -13,8 +13,8 @@ use crate::doctor::STORAGE;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair::ThisNode;
-use crate::setup::change;
 use crate::setup::cluster::{self, ClusterState};
+use crate::setup::{change, swap};
 use crate::site::Site;
 use crate::tasks::{
     Answer, BackingDevice, Configuration, Content, NodeState, Nodes, Overwrite, Task,
@@ -42,11 +42,7 @@ pub(super) fn is_added_by(change: &Change) -> bool {
 /// The change of Pacemaker's resources, if it adds the storage.
 fn find_addition(site: &Site) -> Option<Change> {
     site.config.storage.as_ref()?;
-    match cluster::state(
-        &site.runner,
-        &site.config,
-        &cluster::wanted(&site.config, &site.paths),
-    ) {
+    match cluster::state(&site.runner, &site.config, &cluster::wanted(&site.config)) {
         ClusterState::Drift(change) => Some(change).filter(is_added_by),
         _ => None,
     }
@@ -164,7 +160,7 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
         Step::Pacemaker => change::make(
             &site.runner,
             &site.config,
-            &cluster::wanted(&site.config, &site.paths),
+            &cluster::wanted(&site.config),
             &change,
         ),
     })
@@ -194,7 +190,7 @@ fn check_pair(this: &ThisNode, picture: &PairStatus, change: &Change) -> Result<
     } else if picture.voter().is_none() {
         Err(format!("{} See `two-node-ha status`", picture.outlook().1))
     } else {
-        Ok(())
+        swap::require_agent_on_peer(&this.site, change)
     }
 }
 

@@ -59,7 +59,11 @@ pub(super) fn change(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
     let seen = nodes.look()?;
     let check = || {
         may_begin(&seen, &picture_of(site))?;
-        require_no_interruption(&cluster_state(site))
+        let state = cluster_state(site);
+        if let ClusterState::Drift(change) = &state {
+            crate::setup::swap::require_agent_on_peer(site, change)?;
+        }
+        require_no_interruption(&state)
     };
     check().map_err(refused)?;
     let host = this
@@ -118,7 +122,7 @@ fn may_begin(nodes: &[NodeState; 2], picture: &PairStatus) -> Result<(), String>
 }
 
 fn cluster_state(site: &Site) -> ClusterState {
-    let xml = cluster::wanted(&site.config, &site.paths);
+    let xml = cluster::wanted(&site.config);
     cluster::state(&site.runner, &site.config, &xml)
 }
 
@@ -221,12 +225,7 @@ fn manage(site: &Site, nodes: &Nodes<'_>) -> Result<(), String> {
         );
     };
     if !shown.drifts.is_empty() {
-        change::make(
-            runner,
-            config,
-            &cluster::wanted(config, &site.paths),
-            &shown,
-        )?;
+        change::make(runner, config, &cluster::wanted(config), &shown)?;
     }
     // Before its probes have ended, Pacemaker does not know which node may be promoted, and would demote the voter.
     nodes.run(HERE, &["crm_resource", "--wait", "--timeout", "10min"], JOB)?;
@@ -279,10 +278,9 @@ mod tests {
 
     #[test]
     fn a_change_that_would_restart_the_voter_does_not_go_with_it() {
-        let paths = two_node_ha_node::Paths::rooted("/nowhere".into());
-        let before = cluster::wanted(&two_node_ha_planner::world::config(), &paths);
+        let before = cluster::wanted(&two_node_ha_planner::world::config());
         let check = |config: &Config| {
-            let change = two_node_ha_pacemaker::change(&before, &cluster::wanted(config, &paths));
+            let change = two_node_ha_pacemaker::change(&before, &cluster::wanted(config));
             require_no_interruption(&ClusterState::Drift(change.unwrap()))
         };
         let mut config = crate::witness::tests::config("");

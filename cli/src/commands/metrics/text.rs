@@ -430,6 +430,7 @@ exists -
                 node(&config.nodes[1].name, true),
             ],
             resources: vec![ResourceInstance {
+                managed: true,
                 changing: false,
                 promoted: false,
                 id: config.pacemaker.failover_resource.clone(),

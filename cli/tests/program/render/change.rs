@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use two_node_ha_pacemaker::{Change, change};
+use two_node_ha_pacemaker::{Change, change, swap};
 
 use super::crm::elements;
 use super::scheduler::{Cluster, runs};
@@ -71,7 +71,7 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         before.push((name, fs::read_to_string(path).unwrap()));
     }
-    assert_eq!(before.len(), 6 + 7);
+    assert_eq!(before.len(), 6 + 8);
     for (to, wanted) in wanted {
         let dir = tempfile::tempdir().unwrap();
         let expected = elements(&cluster(dir.path(), &[&wanted]));
@@ -81,6 +81,34 @@ fn after_any_other_configuration_of_any_version_there_is_what_is_wanted_and_noth
             assert_eq!(elements(&file), expected, "from {from} to {to}");
         }
     }
+}
+
+#[test]
+fn the_volume_gets_our_agent_without_a_restart_unless_its_mount_changes_too() {
+    two_node_ha_sample::skip_without!(PACEMAKER);
+    let dir = tempfile::tempdir().unwrap();
+    let wanted = render(&case("example"), &["pacemaker"]);
+    let before = include_str!("released/3240fb3c-example.xml");
+    let restarts = |made: &Change| made.drifts.iter().any(|drift| drift.restarts);
+    let other_options = change(before, &wanted.replace("nosuid,", "")).unwrap();
+    assert!(restarts(&other_options) && other_options.swaps.is_none());
+
+    let suspension = swap::render_suspension("2999-01-01 00:00:00Z");
+    let file = cluster(dir.path(), &[before, &suspension]);
+    let find = || change(&fs::read_to_string(&file).unwrap(), &wanted).unwrap();
+    // The second time, the command was interrupted after its patch.
+    for _ in 0..2 {
+        let made = find();
+        assert_eq!(made.swaps.as_deref(), Some("fs_res"));
+        assert!(!made.drifts.is_empty() && !restarts(&made));
+        assert!(patched(&file, &made).status.success());
+    }
+    let resumption = Change {
+        patch: swap::render_resumption(),
+        ..find()
+    };
+    assert!(patched(&file, &resumption).status.success());
+    assert_eq!((find().swaps, find().drifts), (None, Vec::new()));
 }
 
 /// pcs gives operations other ids. Pacemaker would see an operation with both ids as two.
@@ -146,7 +174,7 @@ const OF_OTHERS: &str = "<configuration><crm_config><cluster_property_set id=\"c
     <clone id=\"drbd_master_slave\"><meta_attributes id=\"drbd_master_slave-meta_attributes\">\
     <nvpair id=\"drbd_master_slave-meta_attributes-target-role\" name=\"target-role\" value=\"Started\"/>\
     </meta_attributes></clone>\
-    <primitive id=\"fs_res\" class=\"ocf\" provider=\"heartbeat\" type=\"Filesystem\"><operations>\
+    <primitive id=\"fs_res\" class=\"ocf\" provider=\"two-node-ha\" type=\"volume\"><operations>\
     <op id=\"fs_res-monitor-20s-deeper\" name=\"monitor\" interval=\"300s\" timeout=\"60s\"/>\
     <op id=\"fs_res-monitor-21s\" name=\"monitor\" interval=\"21s\" timeout=\"60s\">\
     <instance_attributes id=\"deeper\"><nvpair id=\"depth\" name=\"OCF_CHECK_LEVEL\" value=\"10\"/></instance_attributes>\

@@ -16,7 +16,7 @@ use two_node_ha_planner::observation::Mount;
 use super::{Error, StepContext};
 
 /// Keeps the volume mounted: the kernel does not unmount a file system while one of its directories is open. `release`
-/// and Pacemaker's Filesystem agent, which have to unmount it, kill this process first, and with it the guarded effect.
+/// and the volume's resource agent, which have to unmount it, kill this process first, and with it the guarded effect.
 #[derive(Debug)]
 #[must_use = "the volume is pinned only while this is held"]
 pub struct Pin {

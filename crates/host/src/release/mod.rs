@@ -25,6 +25,7 @@ mod sys;
 #[cfg(test)]
 mod tests;
 mod unmount;
+pub mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

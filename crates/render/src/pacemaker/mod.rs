@@ -10,7 +10,7 @@
 //! - `ocf:two-node-ha:voter` starts the failover unit. For a `systemd:` resource, Pacemaker would run a daemon-reload
 //!   before each start and stop, during which systemd is unresponsive.
 //! - A failed start is retried on the same node until `migration-threshold` is reached.
-//! - `ocf:heartbeat:Filesystem` never sends SIGTERM, which would make k8s-dqlite hand its role over.
+//! - `ocf:two-node-ha:volume` mounts the volume. It never sends SIGTERM, which would make k8s-dqlite hand its role over.
 
 pub mod cib;
 pub mod crm;
@@ -35,8 +35,8 @@ const DRBD_DEMOTE: Duration = Duration::from_secs(90);
 const DRBD_NOTIFY: Duration = Duration::from_secs(90);
 /// The upper limit for the DRBD resource's `failure-timeout`, after which Pacemaker clears its fail count.
 const DRBD_FAILURE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The time-out for mounting and unmounting. `ocf:heartbeat:Filesystem` recommends 60 s, but on a busy node an unmount
-/// has taken 55 s, and the node is fenced if a stop exceeds its time-out.
+/// The time-out for mounting and unmounting. On a busy node an unmount has taken 55 s, and the node is fenced if a stop
+/// exceeds its time-out.
 const FS_START: Duration = Duration::from_secs(120);
 /// The timeout of the DRBD, file system and voter monitors. It is generous, because on a busy node `ocf:linbit:drbd`
 /// has exceeded its recommended 30 s, and a timeout makes Pacemaker restart the voter, the file system and DRBD. The
@@ -56,17 +56,6 @@ const NODE_ACTION_LIMIT: &str = "8";
 const FENCE_MONITOR_INTERVAL: Duration = Duration::from_secs(60);
 const FENCE_MONITOR: Duration = Duration::from_secs(60);
 const FENCE_START: Duration = Duration::from_secs(60);
-
-/// How to keep `ocf:heartbeat:Filesystem` from sending SIGTERM, which would cause a handover, to processes that still
-/// use the volume at unmount. Normally the failover unit has already ended them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unmounting {
-    /// resource-agents 4.13 and later: set `term_signals=KILL`.
-    Signals,
-    /// Older versions always send SIGTERM first, so disable signals altogether. The resource agent then retries the
-    /// unmount until the stop times out.
-    NoSignals,
-}
 
 /// The class of a fence device.
 const FENCE: &str = "stonith";
@@ -239,10 +228,10 @@ fn stop(c: &Config, timeout: Duration) -> Operation {
 
 /// The cluster for this configuration.
 #[must_use]
-pub fn model(c: &Config, unmounting: Unmounting) -> Model {
+pub fn model(c: &Config) -> Model {
     let p = &c.pacemaker;
     let stonith = c.fencing.mode == FencingMode::Stonith;
-    let mut resources = vec![drbd(c), file_system(c, unmounting), failover(c)];
+    let mut resources = vec![drbd(c), file_system(c), failover(c)];
     let mut constraints = vec![
         Constraint::Colocation {
             id: "fs_drbd_colo".into(),
@@ -376,7 +365,7 @@ fn drbd(c: &Config) -> Resource {
     }
 }
 
-fn file_system(c: &Config, unmounting: Unmounting) -> Resource {
+fn file_system(c: &Config) -> Resource {
     let v = &c.volume;
     let mut params = vec![
         pair("device", v.device.to_string_lossy()),
@@ -386,18 +375,11 @@ fn file_system(c: &Config, unmounting: Unmounting) -> Resource {
     if !v.mount_options.is_empty() {
         params.push(pair("options", v.mount_options.join(",")));
     }
-    match unmounting {
-        Unmounting::Signals => params.push(pair("term_signals", "KILL")),
-        // Without `fast_stop` = no, the resource agent gives up unmounting after six seconds.
-        Unmounting::NoSignals => {
-            params.extend([pair("force_unmount", "false"), pair("fast_stop", "no")]);
-        }
-    }
     Resource {
         id: c.pacemaker.fs_resource.clone(),
         class: "ocf",
-        provider: Some("heartbeat"),
-        agent: "Filesystem".to_owned(),
+        provider: Some("two-node-ha"),
+        agent: "volume".to_owned(),
         params,
         operations: vec![
             operation("start", FS_START),

@@ -121,10 +121,18 @@ pub fn one_at_a_time(
 
 /// Renews the written files and resources, and makes sure that `init` accepts the upgraded pair.
 pub fn finish_upgrade(lab: &Lab) -> Result<()> {
+    let voter = agent::voter(lab, SETTLE)?;
+    let before = database(lab, voter)?;
     for node in NODES {
         // 3: what would interrupt the datastore is left.
         lab.sh(node, "two-node-ha apply --yes || test $? -eq 3", SETTLE)?;
     }
+    let wait = "crm_resource --wait && crm_mon -1 | grep 'ocf:two-node-ha:volume.*Started'";
+    lab.sh(voter, wait, SETTLE)?;
+    ensure!(
+        before == database(lab, voter)?,
+        "`apply` has restarted the datastore"
+    );
     form::log_in(lab, Node::One)?;
     lab.run(Node::One, &["two-node-ha", "init", "--yes"], SETTLE)?;
     form::log_out(lab)

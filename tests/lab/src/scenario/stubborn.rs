@@ -1,6 +1,6 @@
 //! Somebody's program holds a file on the volume, and ignores every signal that can be ignored.
 
-use super::{COMMAND, SETTLE, Scenario, Stage, link};
+use super::{COMMAND, SETTLE, Scenario, Stage};
 use crate::agent;
 use crate::client::Lab;
 use crate::cluster::Node;
@@ -14,11 +14,12 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
+const VOTER: &str = "ha_k8s_failover_service";
 const UNIT: &str = "two-node-ha-lab-stubborn.service";
 
-/// An ignored signal stays ignored through exec.
-const HOLD: &str =
-    "trap '' HUP INT QUIT PIPE ALRM TERM USR1 USR2; exec 9>/mnt/drbd0/held; exec sleep infinity";
+/// It notes SIGTERM, and ignores the other signals. Its children do not hold the file.
+const HOLD: &str = "trap '' HUP INT QUIT PIPE ALRM USR1 USR2; rm -f /run/asked; trap ': >/run/asked' TERM; \
+    exec 9>/mnt/drbd0/held; while :; do sleep infinity 9>&- & wait; done";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
@@ -28,7 +29,6 @@ fn run(stage: &mut Stage) -> Result<()> {
     let writer = Writer::start(before.supervisor, "held");
     writer.wait_count(20, Duration::from_secs(120))?;
     hold(lab, from)?;
-    let end = link::end_of_journal(lab, from)?;
     crate::progress::step(&format!("moving the voter to {to}"), || {
         lab.run(to, &["two-node-ha", "move", to.name()], SETTLE)
             .map(drop)
@@ -44,25 +44,52 @@ fn run(stage: &mut Stage) -> Result<()> {
         "the process that held a file of the volume still runs on {from}"
     );
     // A process that gets SIGTERM may be k8s-dqlite, which hands its role over first.
-    let asked = lab.sh(
-        from,
-        &format!("journalctl --after-cursor='{end}' -q -o cat --no-pager | grep 'sending signal TERM' || true"),
-        COMMAND,
-    )?;
-    ensure!(
-        asked.trim().is_empty(),
-        "Pacemaker's Filesystem agent has sent SIGTERM:\n{asked}"
-    );
+    let asked = lab.try_run(from, &["test", "-e", "/run/asked"], COMMAND)?;
+    ensure!(asked.code == 1, "the process has got SIGTERM");
     lab.run(to, &["rm", "-f", "/mnt/drbd0/held"], COMMAND)?;
     super::whole_again(lab, to, &before, 0)?;
+    unmount_without_voter(lab, to)?;
+    super::whole_again(lab, agent::voter(lab, SETTLE)?, &before, 0)?;
     stage.check_writes()
+}
+
+/// Without the voter's release, the volume's resource agent has to end the process itself.
+fn unmount_without_voter(lab: &Lab, node: Node) -> Result<()> {
+    let set_role = |resource: &str, role: &str| {
+        let line = format!(
+            "crm_resource -r {resource} --meta -p target-role -v {role} && crm_resource --wait"
+        );
+        lab.sh(node, &line, SETTLE).map(drop)
+    };
+    set_role(VOTER, "Stopped")?;
+    hold(lab, node)?;
+    set_role("fs_res", "Stopped")?;
+    let check = format!(
+        "! mountpoint -q /mnt/drbd0 && ! systemctl -q is-active {UNIT} && test ! -e /run/asked"
+    );
+    lab.sh(node, &check, COMMAND)?;
+    let start = format!(
+        "crm_resource -r {VOTER} --meta -d target-role && crm_resource -r fs_res --meta -d target-role && crm_resource --wait"
+    );
+    lab.sh(node, &start, SETTLE)?;
+    let voter = agent::voter(lab, SETTLE)?;
+    lab.run(voter, &["rm", "-f", "/mnt/drbd0/held"], COMMAND)
+        .map(drop)
 }
 
 fn hold(lab: &Lab, node: Node) -> Result<()> {
     let unit = format!("--unit={UNIT}");
     lab.run(
         node,
-        &["systemd-run", "--collect", &unit, "sh", "-c", HOLD],
+        &[
+            "systemd-run",
+            "--collect",
+            "--property=KillSignal=KILL",
+            &unit,
+            "sh",
+            "-c",
+            HOLD,
+        ],
         COMMAND,
     )?;
     crate::wait::quietly("the file to be held", COMMAND, || {

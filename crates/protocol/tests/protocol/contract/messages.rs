@@ -241,6 +241,7 @@ pub fn status() -> control::Status {
         takeover: None,
         drills: Vec::new(),
         etcd_version: None,
+        version: None,
         api_answers: None,
         room: None,
         backup: None,

@@ -1,8 +1,8 @@
-//! `ocf:two-node-ha:storage`: the mounted storage as a resource of Pacemaker. It needs neither the configuration nor the
-//! agent (V5).
+//! `ocf:two-node-ha:volume` and `ocf:two-node-ha:storage`: a mounted volume as a resource of Pacemaker. They need neither
+//! the configuration nor the agent (I11, V5).
 //!
-//! `ocf:heartbeat:Filesystem` cannot do this: a kubelet starts containers on the mount for as long as that is there, so
-//! the unmount has to be a part of the release.
+//! `ocf:heartbeat:Filesystem` starts some seventy programs for a takeover. Nor can it unmount the storage: a kubelet starts
+//! containers on that mount for as long as it is there, so the unmount has to be a part of the release.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{env, fs};
 
 use two_node_ha_command::{Call, System, succeed};
-use two_node_ha_config::{LogLevel, Storage};
+use two_node_ha_config::{LogLevel, Storage, VolumeKind};
 use two_node_ha_host::release::{self, LogThread};
 use two_node_ha_host::{holder, lock, mounts};
 use two_node_ha_node::Paths;
@@ -22,15 +22,12 @@ use super::voter::{Answer, Code, print, report};
 use crate::failure::Failure;
 use crate::site::Agent;
 
-const USAGE: &str = "\
-usage: storage start | stop | monitor | validate-all | meta-data
-
-The resource agent ocf:two-node-ha:storage; Pacemaker runs it. See two-node-ha-storage(7).
-";
-
-const OPTIONS: &str = "prjquota,nosuid,nodev";
+const STORAGE_OPTIONS: &str = "prjquota,nosuid,nodev";
 
 struct Resource {
+    kind: VolumeKind,
+    fstype: String,
+    options: String,
     device: String,
     minor: u32,
     directory: String,
@@ -39,14 +36,29 @@ struct Resource {
 }
 
 /// Runs one action, as the OCF Resource Agent API 1.1 specifies.
-pub fn run(action: Option<&OsString>) -> ExitCode {
+pub fn run(kind: VolumeKind, action: Option<&OsString>) -> ExitCode {
+    let (name, meta_data, manual) = match kind {
+        VolumeKind::Datastore => (
+            "volume",
+            include_str!("volume.xml"),
+            "ocf_two-node-ha_voter",
+        ),
+        VolumeKind::Storage => (
+            "storage",
+            include_str!("storage.xml"),
+            "two-node-ha-storage",
+        ),
+    };
     let action = match action.and_then(|action| action.to_str()) {
         Some("meta-data") => {
-            return print(
-                &include_str!("storage.xml").replace("@VERSION@", env!("CARGO_PKG_VERSION")),
-            );
+            return print(&meta_data.replace("@VERSION@", env!("CARGO_PKG_VERSION")));
         }
-        Some("usage" | "help") => return print(USAGE),
+        Some("usage" | "help") => {
+            return print(&format!(
+                "usage: {name} start | stop | monitor | validate-all | meta-data\n\n\
+                 The resource agent ocf:two-node-ha:{name}; Pacemaker runs it. See {manual}(7).\n"
+            ));
+        }
         Some("start") => Resource::start,
         Some("stop") => Resource::stop,
         Some("monitor" | "status") => Resource::monitor,
@@ -58,10 +70,10 @@ pub fn run(action: Option<&OsString>) -> ExitCode {
             ));
         }
     };
-    report(&match Resource::from_env().as_ref().map(action) {
+    report(&match Resource::from_env(kind).as_ref().map(action) {
         None => Answer::bad(
             Code::Installed,
-            "it needs device=/dev/drbdN and a directory: `two-node-ha apply`".into(),
+            "a parameter is missing, or device is not /dev/drbdN: `two-node-ha apply`".into(),
         ),
         Some(Ok(code)) => Answer { code, reason: None },
         Some(Err(why)) => Answer::bad(Code::Generic, why),
@@ -69,10 +81,17 @@ pub fn run(action: Option<&OsString>) -> ExitCode {
 }
 
 impl Resource {
-    fn from_env() -> Option<Self> {
+    fn from_env(kind: VolumeKind) -> Option<Self> {
         let read = |name| env::var(format!("OCF_RESKEY_{name}")).ok();
         let device = read("device")?;
+        let (fstype, options) = match kind {
+            VolumeKind::Datastore => (read("fstype")?, read("options").unwrap_or_default()),
+            VolumeKind::Storage => ("xfs".into(), STORAGE_OPTIONS.into()),
+        };
         Some(Self {
+            kind,
+            fstype,
+            options,
             minor: device.strip_prefix("/dev/drbd")?.parse().ok()?,
             device,
             directory: read("directory").filter(|path| path.starts_with('/'))?,
@@ -92,6 +111,10 @@ impl Resource {
         let point = &self.directory;
         match self.look()? {
             Mount::None | Mount::Foreign(_) => Ok(Code::NotRunning),
+            // The agent judges that volume, on which any call may hang while DRBD is suspended.
+            Mount::ReadOnly | Mount::ReadWrite if self.kind == VolumeKind::Datastore => {
+                Ok(Code::Success)
+            }
             Mount::ReadOnly => Err(format!("{point} is read-only: see `journalctl -k`")),
             // After an error XFS stays mounted, and fails every call.
             Mount::ReadWrite => fs::metadata(point)
@@ -109,12 +132,17 @@ impl Resource {
                 ));
             }
             Mount::None => {
-                mounts::seal(Path::new(&self.directory))?;
+                match self.kind {
+                    // The agent makes that one immutable.
+                    VolumeKind::Datastore => fs::create_dir_all(&self.directory)
+                        .map_err(|error| format!("creating {}: {error}", self.directory))?,
+                    VolumeKind::Storage => mounts::seal(Path::new(&self.directory))?,
+                }
                 let call = Call::new("mount", self.timeout).args([
                     "-t",
-                    "xfs",
+                    &self.fstype,
                     "-o",
-                    OPTIONS,
+                    &self.options,
                     &self.device,
                     &self.directory,
                 ]);
@@ -126,6 +154,12 @@ impl Resource {
     }
 
     fn stop(&self) -> Result<Code, String> {
+        let (device, point) = ((mounts::DRBD_MAJOR, self.minor), Path::new(&self.directory));
+        if self.kind == VolumeKind::Datastore {
+            logging::start("two-node-ha-volume", LogLevel::Info);
+            release::volume::unmount(device, point, &LogThread::start());
+            return Ok(Code::Success);
+        }
         logging::start("two-node-ha-storage", LogLevel::Info);
         let (paths, log) = (Paths::from_env(), LogThread::start());
         let _leaving = lock::take(&paths, &paths.storage_leaving());
@@ -135,11 +169,7 @@ impl Resource {
                 log.warn(format!("containers that still have claims are killed, because their pods have not ended: {why}"));
             }
         }
-        release::storage::run(
-            (mounts::DRBD_MAJOR, self.minor),
-            Path::new(&self.directory),
-            &log,
-        );
+        release::storage::run(device, point, &log);
         Ok(Code::Success)
     }
 }

@@ -1,0 +1,127 @@
+//! Gives the mounted volume our resource agent, without a restart: see [`two_node_ha_pacemaker::swap`].
+
+use std::time::{Duration, SystemTime};
+
+use two_node_ha_command::{Call, Runner, describe_error, succeed};
+use two_node_ha_config::format_time;
+use two_node_ha_pacemaker::{Change, query, swap};
+
+use super::cluster::{COMMAND, load, patch};
+use crate::site::Site;
+
+/// After this time Pacemaker manages its resources again by itself, also if this node has died.
+const SUSPENSION_LIFETIME: Duration = Duration::from_secs(120);
+
+/// Refuses a change to a resource agent that the peer may lack: that node could not take over.
+pub fn require_agent_on_peer(site: &Site, change: &Change) -> Result<(), String> {
+    if !change.drifts.iter().any(swap::is_new_agent) {
+        return Ok(());
+    }
+    let status = site.peer_agent().status(COMMAND);
+    require_version(&site.peer.name, status.ok().map(|status| status.version))
+}
+
+/// `told` is `None` without an answer. Each agent that tells its version has the resource agent.
+fn require_version(peer: &str, told: Option<Option<String>>) -> Result<(), String> {
+    let cause = match told {
+        Some(Some(_)) => return Ok(()),
+        Some(None) => format!("{peer} has an older two-node-ha. Install this version there"),
+        None => {
+            format!("the agent on {peer} does not tell its version. See `two-node-ha status`")
+        }
+    };
+    Err(format!(
+        "Pacemaker's resources are not changed, because both nodes need ocf:two-node-ha:volume for that, and {cause}; \
+         then run this again"
+    ))
+}
+
+/// Applies a patch that swaps the agent of this resource.
+pub(super) fn apply(runner: &dyn Runner, resource: &str, change: &str) -> Result<(), String> {
+    let end = format_time(SystemTime::now() + SUSPENSION_LIFETIME).replace(" UTC", "Z");
+    load(runner, &swap::render_suspension(&end))?;
+    let resume = || patch(runner, &swap::render_resumption());
+    if let Err(why) = require_unmanaged(runner).and_then(|()| patch(runner, change)) {
+        // If that fails too, the suspension expires.
+        let _ = resume();
+        return Err(why);
+    }
+    let refreshed = run_crm_resource(runner, &["--refresh", "--force", "--resource", resource]);
+    let probed = refreshed.and_then(|()| run_crm_resource(runner, &["--wait"]));
+    probed.and_then(|()| resume()).map_err(|why| {
+        format!(
+            "{resource} has its new resource agent, and Pacemaker has yet to find it running: {why}. Run this again. \
+             Until then, or until {end}, Pacemaker moves nothing; after that time it may restart the voter once"
+        )
+    })
+}
+
+/// Waits for the actions that are under way, and fails unless Pacemaker would begin no other.
+fn require_unmanaged(runner: &dyn Runner) -> Result<(), String> {
+    run_crm_resource(runner, &["--wait"])?;
+    let status = query::status(runner).map_err(|error| describe_error(&error))?;
+    match status.resources.iter().find(|resource| resource.managed) {
+        None => Ok(()),
+        Some(resource) => Err(format!(
+            "Pacemaker's resources were not changed: {0} has a setting by which it stays managed, and could be restarted. \
+             `crm_resource --resource {0} --meta --delete-parameter is-managed`, and run this again",
+            resource.clone.as_ref().unwrap_or(&resource.id)
+        )),
+    }
+}
+
+fn run_crm_resource(runner: &dyn Runner, arguments: &[&str]) -> Result<(), String> {
+    succeed(runner, &Call::new("crm_resource", COMMAND).args(arguments)).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use two_node_ha_command::scripted::Scripted;
+
+    use super::*;
+
+    /// Returns whether the swap has succeeded, and what it has changed.
+    fn play(is_managed: bool, refresh_exit: i32) -> (bool, Vec<&'static str>) {
+        let status = format!(
+            "<pacemaker-result api-version=\"2.30\" request=\"crm_mon\"><summary/><nodes/><resources>\
+             <resource id=\"fs_res\" resource_agent=\"a\" managed=\"{is_managed}\"/></resources>\
+             <status code=\"0\" message=\"OK\"/></pacemaker-result>"
+        );
+        let done = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
+        let noted = done.clone();
+        let runner = Scripted::new().answer_with("", move |call| {
+            let said = format!(
+                "{call} {}",
+                String::from_utf8_lossy(call.input.as_ref().map_or(&[], |input| &input.0))
+            );
+            let words = ["is-managed", "the change", "--refresh", "delete"];
+            let word = words.into_iter().find(|word| said.contains(word));
+            noted.lock().unwrap().extend(word);
+            let exit = if word == Some("--refresh") {
+                refresh_exit
+            } else {
+                0
+            };
+            Scripted::new().answer("", exit, status.clone()).run(call)
+        });
+        let is_done = apply(&runner, "fs_res", "the change").is_ok();
+        (is_done, done.lock().unwrap().clone())
+    }
+
+    #[test]
+    fn a_peer_that_is_older_or_silent_keeps_the_old_agent_in_place() {
+        let refusal = |told| require_version("hatwo", told).unwrap_err();
+        assert!(refusal(Some(None)).contains("hatwo has an older"));
+        assert!(refusal(None).contains("does not tell"));
+        assert_eq!(require_version("hatwo", Some(Some("0.6.0".into()))), Ok(()));
+    }
+
+    #[test]
+    fn the_agent_changes_only_while_nothing_is_managed_and_that_lasts_until_the_volume_is_found_again()
+     {
+        let whole = vec!["is-managed", "the change", "--refresh", "delete"];
+        assert_eq!(play(false, 1), (false, whole[..3].to_vec()));
+        assert_eq!(play(false, 0), (true, whole));
+        assert_eq!(play(true, 0), (false, vec!["is-managed", "delete"]));
+    }
+}
