@@ -102,7 +102,13 @@ fn the_mark_follows_the_deletion_of_each_pod_whose_replacement_has_its_name() {
         node: "beta".into(),
         fencing: "noon".into(),
     };
-    let steps = |taint, pod: &Pod| plan(&view(taint, &[pod.clone()]), Some("noon"), Fenced);
+    let steps = |taint, pod: &Pod| {
+        plan(
+            &view(taint, std::slice::from_ref(pod)),
+            Some("noon"),
+            Fenced,
+        )
+    };
     let named = |grace| Pod {
         keeps_name: true,
         ..terminating("db-0", "beta", grace)
