@@ -25,26 +25,31 @@ struct Step {
     request: &'static str,
 }
 
-const STEPS: [Step; 5] = [
+const STEPS: [Step; 6] = [
     Step {
         name: "the release of the leases",
         follows: "",
         request: "request.resource.resource == 'leases' && object.spec.?holderIdentity.orValue('') == ''",
     },
     Step {
-        name: "the taint",
+        name: "the taint that keeps new pods away",
         follows: "released the lease",
-        request: "request.resource.resource == 'nodes' && 'two-node-ha/out-of-service' in object.metadata.annotations",
+        request: "request.resource.resource == 'nodes' && object.spec.taints.exists(t, t.key == 'two-node-ha/fenced')",
     },
     Step {
         name: "the termination of the pods",
-        follows: "out of service, after its fencing",
+        follows: "is off, and gets no new pods",
         request: "request.operation == 'DELETE' && request.options.?gracePeriodSeconds.orValue(0) == 30",
     },
     Step {
         name: "the deletion of the pods",
         follows: "asked for the end of the pod",
         request: "request.operation == 'DELETE' && request.options.?gracePeriodSeconds.orValue(1) == 0",
+    },
+    Step {
+        name: "the mark",
+        follows: "deleted the terminating pod",
+        request: "request.resource.resource == 'nodes' && 'two-node-ha/out-of-service' in object.metadata.annotations",
     },
     Step {
         name: "the change of the pods that stay",
@@ -58,7 +63,7 @@ const POLICY: &str = "lab-hold";
 
 fn run(stage: &mut Stage) -> Result<()> {
     let numbers = match stage.length {
-        // The node is marked, and its pods still have their names.
+        // The node has only the first taint, and its pods still have their names.
         Length::Smoke => 3..4,
         Length::Whole => 0..STEPS.len(),
     };
