@@ -165,6 +165,7 @@ pub fn is_untouched(node: &Value) -> Result<()> {
     ensure!(
         has(THEIR_TAINT)
             && !has(OUT_OF_SERVICE)
+            && !has("two-node-ha/fenced")
             && spec["unschedulable"] != true
             && !annotations.to_string().contains("two-node-ha"),
         "the Node {} has {spec} and {annotations}",
