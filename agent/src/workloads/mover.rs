@@ -52,7 +52,7 @@ pub(super) struct Mover<'a> {
     evidence: Option<(String, Instant)>,
     /// Whether the API has not answered since this node's datastore was started.
     is_taking_over: bool,
-    /// Whether steps from the API server's cache have been sent in that time.
+    /// Whether Pacemaker has been asked about a view from the API server's cache in that time.
     has_used_cache: bool,
     had_steps: bool,
     tracker: Tracker<'a>,
@@ -268,7 +268,8 @@ impl<'a> Mover<'a> {
     }
 
     /// The datastore takes seconds to load, and the API server's cache answers meanwhile. So Pacemaker, which waits for the
-    /// datastore too, is asked in that time, and the steps are among the first writes. An old view does no harm: each step names a version or a uid.
+    /// datastore too, is asked in that time, and the steps are among the first writes. An old view does no harm: each
+    /// step names a version or a uid.
     fn act_on_cache(&mut self, api: &dyn Api, now: Instant) -> Result<(), String> {
         let cache = &FromCache(api);
         let nodes: Arc<[NodeObject]> = node::list(cache)?.into();

@@ -111,7 +111,7 @@ impl Resource {
         let point = &self.directory;
         match self.look()? {
             Mount::None | Mount::Foreign(_) => Ok(Code::NotRunning),
-            // The agent judges that volume, on which any call may hang while DRBD is suspended.
+            // two-node-ha's agent judges the datastore's volume. Any call on it may hang while DRBD is suspended.
             Mount::ReadOnly | Mount::ReadWrite if self.kind == VolumeKind::Datastore => {
                 Ok(Code::Success)
             }
@@ -133,7 +133,7 @@ impl Resource {
             }
             Mount::None => {
                 match self.kind {
-                    // The agent makes that one immutable.
+                    // two-node-ha's agent makes this mount point immutable.
                     VolumeKind::Datastore => fs::create_dir_all(&self.directory)
                         .map_err(|error| format!("creating {}: {error}", self.directory))?,
                     VolumeKind::Storage => mounts::seal(Path::new(&self.directory))?,
