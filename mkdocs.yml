@@ -29,6 +29,7 @@ nav:
       - docs/guides/persistent-volumes.md
       - docs/guides/virtual-ip.md
       - docs/guides/backup.md
+      - docs/guides/encryption.md
       - docs/guides/monitoring.md
       - docs/from-the-guide.md
   - Reference:

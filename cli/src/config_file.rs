@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use two_node_ha_config::VolumeKind;
 use two_node_ha_config::{
-    ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigFile, Diagnostics, Fallback, FileContent,
-    Host, Identity, Parsed, decode, parse_with_warnings,
+    ACCEPTED, ACCEPTED_NODE, ChosenConfig, Config, ConfigError, ConfigFile, Diagnostics, Fallback,
+    FileContent, Host, Identity, Parsed, decode, parse_with_warnings,
 };
 use two_node_ha_node::Paths;
 
@@ -185,6 +185,25 @@ impl From<Refused> for Unusable {
 
 /// Loads the installed configuration, falling back to the last accepted one. `--config FILE` has no fallback.
 pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unusable> {
+    choose_beside(selection, paths, || at(paths, ACCEPTED))
+}
+
+/// The same for a command that applies the file: another disk for a volume is no reason to fall back.
+pub fn choose_for_change(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unusable> {
+    let chosen = choose(selection, paths)?;
+    match chosen.fallback.as_ref().map(|fallback| &fallback.broken) {
+        Some(ConfigError::OtherDisk(_)) => {
+            choose_beside(selection, paths, || at(paths, two_node_ha_config::PATH))
+        }
+        _ => Ok(chosen),
+    }
+}
+
+fn choose_beside(
+    selection: &Selection,
+    paths: &Paths,
+    accepted: impl FnOnce() -> ConfigFile,
+) -> Result<ChosenConfig, Unusable> {
     let identity;
     let host = match &selection.node {
         Some(name) => Host::Node(name),
@@ -210,7 +229,7 @@ pub fn choose(selection: &Selection, paths: &Paths) -> Result<ChosenConfig, Unus
         };
     }
     let present = at(paths, two_node_ha_config::PATH);
-    two_node_ha_config::choose(&present, || at(paths, ACCEPTED), host).map_err(|neither| Unusable {
+    two_node_ha_config::choose(&present, accepted, host).map_err(|neither| Unusable {
         whole: neither.to_string(),
         public: neither.public(),
         denied: is_denied(&paths.config()) || is_denied(&paths.accepted()),

@@ -15,6 +15,7 @@ pub use volume::{VolumeSite, VolumeStatus};
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_datastore::etcd::version::{Skew, is_known};
+use two_node_ha_host::encryption::Encryption;
 use two_node_ha_kube::Api;
 use two_node_ha_node::Paths;
 
@@ -79,6 +80,14 @@ impl Site {
         match [&here, &there].into_iter().find(|status| !is_known(status)) {
             Some(status) => Err(format!("etcd on {} does not say its version", status.node)),
             None => Ok(Skew::between(&here, &there)),
+        }
+    }
+
+    pub fn encryption(&self) -> Encryption<'_> {
+        Encryption {
+            config: &self.config,
+            paths: &self.paths,
+            runner: &self.runner,
         }
     }
 

@@ -3,6 +3,7 @@
 use two_node_ha_command::Runner;
 use two_node_ha_copies::lead;
 use two_node_ha_host::containerd::{self, Containerd};
+use two_node_ha_host::encryption::{Answer, Encryption, Request, pair};
 use two_node_ha_host::{pause, quorum, snap};
 use two_node_ha_node::{Paths, boot};
 use two_node_ha_planner::images::Digest;
@@ -14,6 +15,7 @@ use super::shared::Shared;
 use crate::keepers::Name;
 use crate::keepers::lead::holding;
 use crate::keepers::read_clock;
+use crate::view::Source;
 
 impl Shared {
     /// An error is the reason of the refusal.
@@ -106,6 +108,10 @@ impl Shared {
                     .map_err(|error| error.to_string())?;
                 return Ok(Response::Digests { digests });
             }
+            Order::Encryption(request) => {
+                let answer = self.answer_on_encryption(&request, runner)?;
+                return Ok(Response::Encryption { answer });
+            }
             Order::NoteHalt { ticket, boot } => {
                 self.workloads.set_ended_boot(boot);
                 if !self.workloads.note_halt(&ticket) {
@@ -115,6 +121,35 @@ impl Shared {
             }
         }
         Ok(Response::Taken)
+    }
+
+    /// The peer's key gives no way to the rest of this node's network.
+    fn answer_on_encryption(
+        &self,
+        request: &Request,
+        runner: &dyn Runner,
+    ) -> Result<Answer, String> {
+        let (config, paths) = (&*self.config, &self.paths);
+        let own = Encryption {
+            config,
+            paths,
+            runner,
+        };
+        if let Request::PrepareProbe { link, port, .. } | Request::Knock { link, port, .. } =
+            request
+        {
+            let is_ours =
+                pair::list_links(config).contains(link) || own.find_link().ok() == Some(*link);
+            if !is_ours || !pair::PROBE_PORTS.contains(port) {
+                return Err(format!(
+                    "the agent's configuration has no link from {} to {} to probe. Type `two-node-ha apply` there",
+                    link.own, link.peer
+                ));
+            }
+        }
+        let answer = own.answer(request).map_err(|error| error.to_string());
+        self.keepers.note_change(Source::Encryption);
+        answer
     }
 
     /// Lets the peer read an image, if a pod that would move there has it.
@@ -189,6 +224,25 @@ mod tests {
                 .is_ok()
         };
         assert!(may_read('a') && !may_read('b'));
+    }
+
+    #[test]
+    fn the_peer_has_only_the_pairs_own_links_probed() {
+        let (shared, _dir) = node_with_messages(channel().0, &[]);
+        let ours = pair::list_links(&shared.config)[0];
+        let other = two_node_ha_host::encryption::Link {
+            peer: [192, 0, 2, 9].into(),
+            ..ours
+        };
+        let may_knock = |link, port| {
+            let order = Order::Encryption(Request::Knock {
+                link,
+                port,
+                millis: 1,
+            });
+            shared.carry_out(order, &Scripted::new()).is_ok()
+        };
+        assert!(may_knock(ours, 225) && !may_knock(ours, 6443) && !may_knock(other, 225));
     }
 
     #[test]

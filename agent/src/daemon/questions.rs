@@ -100,6 +100,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Images { .. }
         | Response::Description(_)
         | Response::Digests { .. }
+        | Response::Encryption { .. }
         | Response::Refused { .. } => false,
     }
 }

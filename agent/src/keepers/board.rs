@@ -26,6 +26,7 @@ pub enum Name {
     Floating,
     Detour,
     Links,
+    Encryption,
     Score,
     Fitness,
     Relief,
@@ -34,6 +35,7 @@ pub enum Name {
     Connection,
     Disk,
     Lead,
+    Unlock,
     Stall,
     Resync,
     Confirmation,
@@ -53,6 +55,7 @@ impl Name {
                 | Self::Floating
                 | Self::Detour
                 | Self::Links
+                | Self::Encryption
                 | Self::Score
                 | Self::Fitness
                 | Self::Relief

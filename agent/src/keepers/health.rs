@@ -57,6 +57,8 @@ pub struct Health {
     pub links: Option<detour::View>,
     /// About the links that lose packets.
     pub lossy_links: Vec<Condition>,
+    /// At the last look of its keeper.
+    pub encryption: Vec<Condition>,
     /// The voter's last request to take over, and when it came.
     pub request: Option<(AskForRelief, Duration)>,
     /// Why this node does not follow that request.
@@ -121,6 +123,7 @@ impl Health {
             .into_iter()
             .flatten()
             .chain(self.lossy_links.iter().cloned())
+            .chain(self.encryption.iter().cloned())
             .collect()
     }
 }

@@ -11,12 +11,14 @@ mod corosync;
 mod detour;
 mod disk;
 pub mod driver;
+mod encryption;
 mod fitness;
 mod floating;
 pub mod health;
 mod image_lists;
 pub mod images;
 pub mod keeper;
+mod late_disk;
 pub mod lead;
 mod links;
 mod logged;
@@ -65,6 +67,8 @@ pub fn create(
 ) -> Result<Vec<Box<dyn Driven>>, String> {
     let node = Scope::new(config, paths, board);
     let mut all = vec![
+        // First, so that its policies precede any keeper's start of DRBD.
+        node.drive(encryption::Keys::default()),
         node.drive(corosync::Corosync::default()),
         node.drive(resync::Resync::new(paths)?),
         node.drive(address::Addresses::new(paths)),
@@ -94,6 +98,7 @@ pub fn create(
         all.push(scope.drive(connection::Connection::default()));
         all.push(scope.drive(resolution::Resolution::default()));
         all.push(scope.drive(lead::Lead::default()));
+        all.push(scope.drive(late_disk::LateDisk::default()));
         if has_own_disk(paths, volume) {
             all.push(scope.drive(stall::Stall::new(paths, volume)));
         }
@@ -127,6 +132,7 @@ pub fn start(
         }
     })?;
     watch_marks(config, paths, Arc::clone(board))?;
+    crate::view::encryption::watch(Arc::clone(board))?;
     let told = Arc::clone(board);
     crate::view::network::watch(config, move |source| told.note_change(source))?;
     for mut keeper in all {

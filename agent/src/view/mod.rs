@@ -5,6 +5,7 @@
 
 pub mod corosync;
 pub mod drbd;
+pub mod encryption;
 mod follower;
 pub mod kubernetes;
 pub mod network;
@@ -32,6 +33,8 @@ pub enum Source {
     Interfaces,
     /// On which links Corosync reaches the peer.
     CorosyncLinks,
+    /// The kernel's keys and policies for IPsec.
+    Encryption,
     /// The files that DRBD's handlers leave for the keepers.
     Marks,
     /// The devices that udev reports.

@@ -5,8 +5,9 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use two_node_ha_disk::remove_file_if_there;
+use two_node_ha_disk::{list_if_there, remove_file_if_there};
 use two_node_ha_node::clock;
+use two_node_ha_repository::catalog::{Backup, is_name};
 
 use crate::site::Site;
 
@@ -40,22 +41,52 @@ fn named(site: &Site, middle: &str) -> PathBuf {
     directory(site).join(format!("{}{middle}{EXTENSION}", prefix(site)))
 }
 
+/// This node's regular backups with the times in their names, the oldest first.
+fn list_regular(site: &Site) -> io::Result<Vec<(PathBuf, String)>> {
+    let prefix = prefix(site);
+    let read_name = |entry: &std::fs::DirEntry| {
+        let name = entry.file_name();
+        let time = name
+            .to_str()?
+            .strip_prefix(&prefix)?
+            .strip_suffix(EXTENSION)?;
+        is_name(time).then(|| (entry.path(), time.to_owned()))
+    };
+    let mut all = Vec::from_iter(
+        list_if_there(&directory(site))?
+            .iter()
+            .filter_map(read_name),
+    );
+    all.sort();
+    Ok(all)
+}
+
+fn read_uid(path: &Path) -> Option<String> {
+    let read = two_node_ha_backup::read(File::open(path).ok()?, |_| Ok(()));
+    read.ok()?.summary.uid
+}
+
+/// For a node that keeps no files any more: deletes its oldest regular backup, if the repository has a later one of that
+/// cluster. So the files go at the pace at which new ones would have pushed them out.
+pub fn delete_oldest(site: &Site, in_repository: &[Backup]) -> io::Result<Option<PathBuf>> {
+    let is_replaced = |(path, time): &(PathBuf, String)| {
+        let mut later = in_repository
+            .iter()
+            .filter(|one| one.is_finished() && one.name >= *time)
+            .peekable();
+        later.peek().is_some() && read_uid(path).is_some_and(|uid| later.any(|one| one.uid == uid))
+    };
+    let oldest = list_regular(site)?.into_iter().find(is_replaced);
+    oldest
+        .map(|(path, _)| remove_file_if_there(&path).map(|()| path))
+        .transpose()
+}
+
 /// Deletes the oldest regular backups beyond `backup.keep`, and returns them. The one that was just made stays, whatever
 /// the clock says, and so do the newest by the datastore's revision. So do those of a cluster with another `uid`: it may have burnt down, and this one be its empty successor.
 pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<PathBuf>> {
-    let prefix = prefix(site);
-    let is_regular = |name: &str| {
-        let time = name.strip_prefix(&prefix)?.strip_suffix(EXTENSION)?;
-        Some(two_node_ha_repository::catalog::is_name(time))
-    };
-    let mut others = Vec::new();
-    for entry in directory(site).read_dir()? {
-        let entry = entry?;
-        if entry.file_name().to_str().and_then(is_regular) == Some(true) && entry.path() != made {
-            others.push(entry.path());
-        }
-    }
-    others.sort();
+    let mut others = Vec::from_iter(list_regular(site)?.into_iter().map(|(path, _)| path));
+    others.retain(|path| path != made);
     let keep = usize::try_from(site.config.backup.keep).unwrap_or(usize::MAX);
     let expired = (others.len() + 1).saturating_sub(keep);
     let mut by_revision = others.clone();
@@ -69,12 +100,7 @@ pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<Path
     others.truncate(expired);
     others.retain(|path| old_by_revision.contains(path));
     others.retain(|path| {
-        let read = File::open(path)
-            .ok()
-            .and_then(|file| two_node_ha_backup::read(file, |_| Ok(())).ok());
-        let is_foreign = read
-            .and_then(|old| old.summary.uid)
-            .is_some_and(|old| Some(&*old) != uid);
+        let is_foreign = read_uid(path).is_some_and(|old| Some(&*old) != uid);
         if is_foreign {
             errln!(
                 "warning: {} is of another cluster, and is kept: restore it, or delete it",

@@ -1,6 +1,8 @@
 //! `two-node-ha apply`: brings this node and the cluster in line with the configuration.
 
+mod encryption;
 mod growth;
+mod relocation;
 pub(super) mod storage;
 mod witness;
 
@@ -19,7 +21,7 @@ use two_node_ha_planner::observation::{LinkTarget, original_voter};
 
 use super::confirmed;
 use crate::commands::r#move as planned;
-use crate::config_file::{Selection, choose};
+use crate::config_file::{Selection, choose_for_change};
 use crate::failure::Failure;
 use crate::pair;
 use crate::pair::ThisNode;
@@ -29,20 +31,26 @@ use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder, swap};
 use crate::site::Site;
 use crate::tasks::Overwrite;
+use crate::tasks::relocation::accept_disks;
+use encryption::Switch;
 pub(super) use growth::Outcome;
 
 /// Apply the configuration to this node and the cluster.
 ///
 /// Shows what differs, asks, and writes it: the files of DRBD, Corosync and multipathd, and Pacemaker's resources.
 /// Settings of an earlier configuration are removed; settings that others have added stay. The agent continues with
-/// the new configuration. Nothing is stopped or moved: changes that would interrupt the datastore are skipped and
+/// the new configuration. Changes that would interrupt the datastore are skipped and
 /// reported, unless --interrupt is given.
+///
+/// A replication in clear text gets encrypted, on both nodes at once, if a probe passes each link.
 ///
 /// A witness is added, changed or removed on both nodes at once, with a login by ssh on the other node and on the witness.
 ///
 /// The volume grows to a larger volume.size, or to backing devices that were extended, also on both nodes at once.
 ///
 /// So does the storage for applications, which is also added that way.
+///
+/// Either moves to another backing file or device, one node after the other. That takes one move of the voter.
 ///
 /// Exits with 0 when all is as it should be, with 3 when something is left to do.
 #[derive(Debug, Clone, clap::Args)]
@@ -58,7 +66,7 @@ pub struct Args {
     /// Also make changes for which Pacemaker restarts the volume or the voter
     #[arg(long)]
     interrupt: bool,
-    /// Overwrite the backing device or file of a new storage there, even if it holds data
+    /// Overwrite the backing device or file of a new storage, or of a volume that moves, even if it holds data
     #[arg(long, value_name = "NODE:PATH")]
     overwrite: Vec<Overwrite>,
     #[command(flatten)]
@@ -79,7 +87,7 @@ pub fn run(args: &Args) -> Result<bool, Failure> {
 /// This node, and the bytes of its configuration.
 fn configured(args: &Args) -> Result<(ThisNode, Vec<u8>), Failure> {
     let paths = Paths::from_env();
-    let chosen = choose(&args.selection, &paths)?;
+    let chosen = choose_for_change(&args.selection, &paths)?;
     if let Some(fallback) = chosen.fallback {
         return Err(format!(
             "nothing was applied, because the configuration cannot be used: {}",
@@ -104,6 +112,10 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
         return Err(format!("nothing was applied: {PATH} has no [witness]").into());
     }
     storage::check_unchanged(site)?;
+    let relocated = relocation::apply(&args.options, this, &args.overwrite)?;
+    if relocated == Outcome::Left {
+        return Ok(false);
+    }
     site.config
         .volumes()
         .try_for_each(|volume| growth::check_size(&site.paths, volume))?;
@@ -112,15 +124,19 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
         return Ok(false);
     }
     let grow = || {
-        site.config.volumes().try_fold(added, |so_far, volume| {
-            let outcome = growth::apply(&args.options, this, volume);
-            outcome.map(|outcome| so_far.max(outcome))
-        })
+        site.config
+            .volumes()
+            .try_fold(added.max(relocated), |so_far, volume| {
+                let outcome = growth::apply(&args.options, this, volume);
+                outcome.map(|outcome| so_far.max(outcome))
+            })
     };
     if args.renew_witness || crate::witness::is_unapplied(&site.config, &site.paths) {
         // The witness first: a growth restarts the agents with the new configuration.
         let is_changed = witness::change(args, this)?;
-        return Ok(grow()? != Outcome::Left && is_changed);
+        if !is_changed || !Switch::is_due(site) {
+            return Ok(grow()? != Outcome::Left && is_changed);
+        }
     }
     change_this_node(args, site, bytes, grow()?)
 }
@@ -147,7 +163,7 @@ fn change_this_node(
     if let Some(lacking) = secret::lacking(&site.config, &site.paths) {
         errln!("warning: {lacking}");
     }
-    let is_all = growth != Outcome::Left && work.left.is_empty();
+    let is_all = growth != Outcome::Left && work.left.is_empty() && work.encryption.is_ok();
     if work.is_nothing() {
         if is_all && growth == Outcome::NotDue {
             outln!("nothing to do: this node matches {PATH}");
@@ -158,6 +174,9 @@ fn change_this_node(
         return Ok(false);
     }
     confirmed(args.options.yes, "Change this?", "nothing was changed")?;
+    if !bytes.is_empty() {
+        accept_disks(&site.paths, &site.config, bytes)?;
+    }
     work.carry_out(site)?;
     Ok(is_all)
 }
@@ -198,6 +217,8 @@ struct Work {
     xml: String,
     /// What to load into Pacemaker, if anything.
     cluster: Option<Load>,
+    /// The error says why the switch has to wait.
+    encryption: Result<Option<Switch>, String>,
     /// The changes that are not made, with their reasons.
     left: Vec<String>,
 }
@@ -232,6 +253,7 @@ impl Work {
             joined: true,
             xml: cluster::wanted(config),
             cluster: None,
+            encryption: Ok(None),
             left: Vec::new(),
         };
         if accepted.is_none() {
@@ -240,7 +262,12 @@ impl Work {
                  `systemctl start two-node-ha-k8s`"
                     .into(),
             );
+        } else if !bytes.is_empty() {
+            work.encryption = Switch::find(site);
         }
+        // Otherwise the databases would cross the network in clear text on their way onto the volume.
+        let is_exposed =
+            config.drbd.encrypt && Switch::is_due(site) && work.encryption != Ok(Some(Switch::On));
         let state = cluster::settled(&site.runner, config, &work.xml, JOIN, |why| {
             errln!("waiting for the cluster: {why} …");
         });
@@ -252,6 +279,9 @@ impl Work {
                      this again"
                 ));
             }
+            ClusterState::New if is_exposed => work.left.push(format!(
+                "Pacemaker gets its resources once the replication can be encrypted, by {PATH} itself"
+            )),
             ClusterState::New => {
                 // The storage is added to a pair that runs.
                 work.xml = cluster::wanted(&config.without_storage());
@@ -285,7 +315,11 @@ impl Work {
     }
 
     fn is_nothing(&self) -> bool {
-        self.files.is_empty() && !self.agent && !self.forwarder && self.cluster.is_none()
+        self.files.is_empty()
+            && !self.agent
+            && !self.forwarder
+            && self.cluster.is_none()
+            && !matches!(self.encryption, Ok(Some(_)))
     }
 
     fn describe(&self, config: &Config) -> String {
@@ -312,6 +346,12 @@ impl Work {
                 "{FORWARDER_UNIT}: runs with the addresses of another configuration"
             );
         }
+        text.extend(
+            self.encryption
+                .iter()
+                .flatten()
+                .map(|switch| switch.describe()),
+        );
         match &self.cluster {
             Some(Load::First) => {
                 let _ = writeln!(
@@ -333,7 +373,7 @@ impl Work {
             }
             None => {}
         }
-        for left in &self.left {
+        for left in self.left.iter().chain(self.encryption.as_ref().err()) {
             let _ = writeln!(text, "left: {}", left.trim_end());
         }
         text
@@ -381,6 +421,9 @@ impl Work {
         if self.agent {
             systemctl(&["restart", "two-node-ha-k8s.service"])?;
             outln!("two-node-ha-k8s.service: restarted; that moves and stops nothing");
+        }
+        if let Ok(Some(switch)) = self.encryption {
+            switch.carry_out(site)?;
         }
         match cluster {
             None => {}

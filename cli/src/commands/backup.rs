@@ -1,5 +1,6 @@
 //! `two-node-ha backup`: the datastore's contents in one file, and the whole site in a repository.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::os::unix::process::CommandExt as _;
@@ -29,9 +30,9 @@ use crate::waiting::waiting_for;
 /// Back up the datastore; with a restic repository, also the data of the PersistentVolumeClaims
 ///
 /// The backup has every write that was acknowledged before the command began, and is read back once. Without
-/// FILE, the backup goes to backup.directory and to backup.command, and only the newest backup.keep files stay. A backup file
-/// contains every Secret of the cluster, and is not encrypted. The voter then sends the datastore and all claims to
-/// backup.repository, and freezes their pods for a moment. See two-node-ha-backup(7).
+/// FILE, the backup goes to backup.command, and to backup.directory, where the newest backup.keep files stay. A backup file
+/// contains every Secret of the cluster, and is not encrypted. With backup.repository no file is kept, unless backup.keep_files
+/// is set: the voter sends the datastore and all claims there, and freezes their pods for a moment. See two-node-ha-backup(7).
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// A new file, or - for standard output
@@ -65,9 +66,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         return Err(format!("running restic: {}", command.exec()).into());
     }
     match &args.file {
-        Some(file) if args.check => report(args, file, &check(file)?, None),
+        Some(file) if args.check => report(args, Some(file), &check(file)?, None),
         Some(file) if file == Path::new("-") => to_standard_output(args),
-        Some(file) => report(args, file, &to_file(&site(&args.selection)?, file)?, None),
+        Some(file) => report(
+            args,
+            Some(file),
+            &to_file(&site(&args.selection)?, file)?,
+            None,
+        ),
         None => follow_table(args, &site(&args.selection)?),
     }
 }
@@ -78,18 +84,24 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
         return Ok(());
     }
     let _lock = lock_backups(site)?;
-    let made = regular(site, &Keys::new(&site.paths, &site.config));
-    let has_repository = site.config.backup.repository.is_some();
+    let backup = &site.config.backup;
+    let made = (backup
+        .makes_files()
+        .then(|| regular(site, &Keys::new(&site.paths, &site.config))))
+    .transpose();
+    let has_repository = backup.repository.is_some();
     let sends = has_repository && repository::is_mounted(site, &site.config.volume);
     let mut failures = Vec::from_iter(made.as_ref().err().cloned());
+    let mut in_repository = Vec::new();
     if has_repository && !sends {
-        let opened = repository::open(&site.paths, &site.config)
-            .and_then(|restic| Ok(restic.list(Restic::PATIENCE)?));
-        failures.extend(
-            opened
-                .err()
-                .map(|why| format!("as the voter, this node could not use the repository: {why}")),
-        );
+        match repository::open(&site.paths, &site.config)
+            .and_then(|restic| Ok(restic.list(Restic::PATIENCE)?))
+        {
+            Ok(catalog) => in_repository = catalog.backups,
+            Err(why) => failures.push(format!(
+                "as the voter, this node could not use the repository: {why}"
+            )),
+        }
     }
     let recorded = LastBackup::record(
         &site.paths,
@@ -98,7 +110,11 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
     );
     failures.extend(recorded.err().map(|why| why.to_string()));
     // Anew, so that it has the claims of now: backup.command may have taken hours.
-    let datastore = || whole(site, &site.paths.state());
+    let read = RefCell::new(None);
+    let datastore = || {
+        whole(site, &site.paths.state())
+            .inspect(|made| _ = read.replace(Some(made.contents.clone())))
+    };
     let sent = sends.then(|| repository::send(site, datastore, args.scheduled));
     failures.extend(match &sent {
         Some(Ok(sent)) => sent.failure.as_ref().map(ToString::to_string),
@@ -107,8 +123,29 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
             "the repository has got no backup, as this node is not the voter. Run this there".into()
         }),
     });
-    if let Ok((file, contents)) = &made {
-        report(args, file, contents, sent.and_then(Result::ok))?;
+    let sent = sent.and_then(Result::ok);
+    in_repository.extend(
+        sent.iter()
+            .filter(|sent| sent.failure.is_none())
+            .map(|sent| sent.backup.clone()),
+    );
+    if !backup.keep_files {
+        match names::delete_oldest(site, &in_repository) {
+            Ok(deleted) => deleted
+                .iter()
+                .for_each(|old| errln!("deleted {}", old.display())),
+            Err(error) => failures.push(format!(
+                "deleting an old backup in {}: {error}",
+                names::directory(site).display()
+            )),
+        }
+    }
+    let only_sent = read
+        .take()
+        .filter(|_| sent.is_some())
+        .map(|contents| (None, contents));
+    if let Some((file, contents)) = made.ok().flatten().or(only_sent) {
+        report(args, file.as_deref(), &contents, sent)?;
     }
     if failures.is_empty() {
         Ok(())
@@ -119,12 +156,13 @@ fn follow_table(args: &Args, site: &Site) -> Result<(), Failure> {
 
 fn report(
     args: &Args,
-    file: &Path,
+    file: Option<&Path>,
     contents: &Contents,
     sent: Option<Sent>,
 ) -> Result<(), Failure> {
     if args.json {
-        let mut result = json!({"format": 1, "file": file.to_string_lossy(), "backup": contents});
+        let mut result =
+            json!({"format": 1, "file": file.map(Path::to_string_lossy), "backup": contents});
         if let Some(Sent {
             backup,
             manifest,
@@ -138,7 +176,8 @@ fn report(
         out!("{}", output::json(&result)?);
         return Ok(());
     }
-    outln!("{}: {}; checked", file.display(), describe(contents));
+    let place = file.map_or_else(String::new, |file| format!("{}: ", file.display()));
+    outln!("{place}{}; checked", describe(contents));
     if let Some(Sent {
         backup,
         longest_freeze,
@@ -234,23 +273,28 @@ fn to_standard_output(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A backup by the table `[backup]`.
-fn regular(site: &Site, store: &dyn KeyStore) -> Result<(PathBuf, Contents), String> {
+/// A backup by the table `[backup]`, and its file if that is kept.
+fn regular(site: &Site, store: &dyn KeyStore) -> Result<(Option<PathBuf>, Contents), String> {
+    let (backup, mut deleted) = (&site.config.backup, Ok(Vec::new()));
     place::require_mounted(&site.paths, &names::directory(site)).map_err(|why| why.to_string())?;
     let directory = own_directory(site)?;
     let mut made = make_whole(site, store, &directory)?;
     let file = names::regular(site, made.contents.manifest.origin.time);
-    made.keep_as(&file)?;
-    let deleted = names::prune(site, &file, made.contents.summary.uid.as_deref())
-        .map_err(|error| format!("deleting old backups in {}: {error}", directory.display()));
+    if backup.keep_files {
+        made.keep_as(&file)?;
+        deleted = names::prune(site, &file, made.contents.summary.uid.as_deref())
+            .map_err(|error| format!("deleting old backups in {}: {error}", directory.display()));
+    }
     for old in deleted.iter().flatten() {
         errln!("deleted {}", old.display());
     }
-    if let Some(line) = &site.config.backup.command {
-        hand_over(line, made.file, &file)
-            .map_err(|why| format!("{} was made, but backup.command {why}", file.display()))?;
+    if let Some(line) = &backup.command {
+        hand_over(line, made.file, &file).map_err(|why| match backup.keep_files {
+            true => format!("{} was made, but backup.command {why}", file.display()),
+            false => format!("backup.command {why}"),
+        })?;
     }
-    deleted.map(|_| (file, made.contents))
+    deleted.map(|_| (backup.keep_files.then_some(file), made.contents))
 }
 
 /// The line may have a password, so it is not an argument, which every user could read.
@@ -316,7 +360,11 @@ mod tests {
             .unwrap();
             site.config.backup.keep = 1;
             let good = names::regular(&site, 7);
-            std::fs::rename(regular(&site, &Cluster(Some(b'1'), 1)).unwrap().0, &good).unwrap();
+            std::fs::rename(
+                regular(&site, &Cluster(Some(b'1'), 1)).unwrap().0.unwrap(),
+                &good,
+            )
+            .unwrap();
             assert_eq!(regular(&site, &Cluster(uid, 2)).is_ok(), uid.is_some());
             assert_eq!(good.exists(), stays, "{uid:?}");
         }
@@ -331,7 +379,10 @@ mod tests {
         let [ahead, newer] = [(1, 4_000_000_000), (2, 7)].map(|(revision, time)| {
             let file = names::regular(&site, time);
             std::fs::rename(
-                regular(&site, &Cluster(Some(b'1'), revision)).unwrap().0,
+                regular(&site, &Cluster(Some(b'1'), revision))
+                    .unwrap()
+                    .0
+                    .unwrap(),
                 &file,
             )
             .unwrap();
@@ -339,6 +390,41 @@ mod tests {
         });
         regular(&site, &Cluster(Some(b'1'), 3)).unwrap();
         assert!(ahead.exists() && newer.exists());
+    }
+
+    #[test]
+    fn without_keep_files_the_command_gets_the_backup_and_the_old_files_give_way_to_the_repository()
+    {
+        let root = tempfile::tempdir().unwrap();
+        let mut site = Site::new(
+            Paths::rooted(root.path().into()),
+            two_node_ha_planner::world::config(),
+        )
+        .unwrap();
+        let make = |site: &Site, uid| regular(site, &Cluster(Some(uid), 1)).unwrap().0;
+        let old = [(b'2', 5), (b'1', 7), (b'1', 9)].map(|(uid, time)| {
+            let file = names::regular(&site, time);
+            std::fs::rename(make(&site, uid).unwrap(), &file).unwrap();
+            file
+        });
+        let sent = root.path().join("sent");
+        (site.config.backup.keep_files, site.config.backup.command) =
+            (false, Some(format!("cat >{}", sent.display())));
+        assert!(make(&site, b'1').is_none() && check(&sent).is_ok());
+        assert_eq!(names::directory(&site).read_dir().unwrap().count(), 3);
+        let backup = |time, is_finished: bool| two_node_ha_repository::catalog::Backup {
+            name: clock::compact(time),
+            uid: "1".into(),
+            datastore_snapshot: is_finished.then(String::new),
+            ..Default::default()
+        };
+        let delete =
+            |time, is_finished| names::delete_oldest(&site, &[backup(time, is_finished)]).unwrap();
+        assert_eq!([delete(6, true), delete(8, false)], [None, None]);
+        assert_eq!(
+            [delete(8, true), delete(8, true)],
+            [Some(old[1].clone()), None]
+        );
     }
 
     #[test]

@@ -102,6 +102,15 @@ fn set_pair_up(args: &Args, this: &ThisNode) -> Result<bool, Failure> {
         require_plain_service(&this.site).map_err(|why| format!("nothing was changed: {why}"))
     };
     check_wipe()?;
+    if plan
+        .steps
+        .iter()
+        .any(|(step, _)| *step == InitStep::Encrypt)
+    {
+        nodes
+            .probe_links(config)
+            .map_err(|why| format!("nothing was changed: {why}"))?;
+    }
     let witness = match plan.is_set_up() {
         true => None,
         false => this

@@ -1,13 +1,14 @@
 //! The options, the plan and the configuration of a command that works on both nodes.
 
-use two_node_ha_config::PATH;
+use two_node_ha_config::{ACCEPTED, PATH};
 use two_node_ha_node::Paths;
 
 use super::confirmed;
-use crate::config_file::{Selection, choose, site};
+use crate::config_file::{Selection, choose_for_change, site};
 use crate::failure::Failure;
 use crate::pair::ThisNode;
 use crate::site::Site;
+use crate::tasks::relocation::find_config_in_force;
 
 /// The options of every command that works on both nodes.
 #[derive(Debug, Clone, clap::Args)]
@@ -39,9 +40,16 @@ impl Options {
 /// This node with its configuration file, which has to be valid, because the other node gets it.
 pub fn this_node() -> Result<ThisNode, Failure> {
     let paths = Paths::from_env();
-    let chosen = choose(&Selection::default(), &paths)?;
+    let chosen = choose_for_change(&Selection::default(), &paths)?;
     if let Some(fallback) = chosen.fallback {
         return Err(fallback.warning().into());
+    }
+    let in_force = find_config_in_force(&paths, &chosen.config);
+    if in_force.is_some_and(|in_force| chosen.config.find_other_disk(&in_force).is_some()) {
+        return Err(format!(
+            "nothing was done: {PATH} moves a volume to another disk. First `two-node-ha apply`, or put the file back from {ACCEPTED}"
+        )
+        .into());
     }
     let toml = String::from_utf8(chosen.bytes).map_err(|error| format!("{PATH}: {error}"))?;
     Ok(ThisNode::new(Site::new(paths, chosen.config)?, toml))

@@ -10,14 +10,15 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use two_node_ha_command::System;
+use two_node_ha_host::encryption::{Stage, read_stage};
 use two_node_ha_host::peer::keys;
 use two_node_ha_host::peer_ports;
 use two_node_ha_node::Paths;
 
-use crate::config_file::{Selection, site};
+use crate::config_file::{Selection, Unusable, choose, site};
 use crate::failure::Failure;
 use crate::output::{self, finished};
-use crate::site::PeerAgent;
+use crate::site::{PeerAgent, Site};
 use crate::units::returning;
 
 /// What to do with the channel.
@@ -35,6 +36,9 @@ pub enum Command {
     /// Wait at a boot until the peer has finished taking over (two-node-ha-return.service)
     #[command(hide = true)]
     AwaitTakeover(Selection),
+    /// Let DRBD's ports pass only ESP, if the replication is encrypted (pacemaker.service)
+    #[command(hide = true)]
+    Protect(Selection),
 }
 
 /// Arguments of `peer setup`.
@@ -78,6 +82,7 @@ pub fn run(command: &Command) -> ExitCode {
         Command::OpenPorts => open_ports().map_err(Into::into),
         Command::Serve => serve().map_err(Into::into),
         Command::AwaitTakeover(selection) => site(selection).map(|site| returning::run(&site)),
+        Command::Protect(selection) => protect(selection),
     };
     finished(result)
 }
@@ -147,6 +152,24 @@ fn check(selection: &Selection) -> Result<(), Failure> {
     }
     outln!("{} answers after {took} ms: {}", peer.name, report.state);
     Ok(())
+}
+
+/// Pacemaker does not start after an error, since it would start DRBD.
+fn protect(selection: &Selection) -> Result<(), Failure> {
+    let paths = Paths::from_env();
+    if read_stage(&paths) == Stage::Clear {
+        return Ok(());
+    }
+    let chosen = choose(selection, &paths).map_err(Unusable::for_standard_error)?;
+    let site = Site::new(paths, chosen.config)?;
+    match site.encryption().protect() {
+        Err(error) if site.config.drbd.encrypt => Err(format!(
+            "Pacemaker is not started, because DRBD would send clear text: {error}; see two-node-ha-runbook(7), \"The encrypted \
+             replication does not work\""
+        )
+        .into()),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Reads what `peer setup --export` has printed, which is short.

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Config, PATH, Transport};
+use two_node_ha_host::encryption::Request;
+use two_node_ha_host::random;
 
 use super::pair;
 use super::until_both::until_spare;
@@ -13,7 +15,7 @@ use crate::pair::ThisNode;
 use crate::setup::rendered::secret;
 use crate::tasks::{Answer, Cluster, Configuration, NodeState, Nodes, Task};
 
-/// Renew Corosync's key, DRBD's secret and the agents' ssh keys, without an interruption
+/// Renew Corosync's key, DRBD's secret and keys, and the agents' ssh keys, without an interruption
 ///
 /// It logs in to the other node by ssh, shows its steps, and asks. If it is interrupted, run it again. The certificates
 /// of Kubernetes are the snap's: `k8s refresh-certs` renews those.
@@ -95,7 +97,7 @@ fn plan(
         ),
         step(
             Step::Drbd,
-            "give DRBD a new secret, which counts from its next connection on",
+            "give DRBD a new secret for its next connection, and an encrypted replication new keys",
         ),
     ];
     if config.corosync.transport == Transport::Knet {
@@ -113,7 +115,7 @@ fn plan(
 }
 
 fn take(nodes: &Nodes<'_>, step: Step) -> Result<(), String> {
-    let random = |error| format!("making a key: {error}");
+    let failed = |error| format!("making a key: {error}");
     match step {
         Step::Ssh => {
             let [Answer::PublicKey(one), Answer::PublicKey(other)] =
@@ -128,13 +130,15 @@ fn take(nodes: &Nodes<'_>, step: Step) -> Result<(), String> {
             nodes.exchange_keys()
         }
         Step::Drbd => {
-            let secret = secret::make().map_err(random)?;
+            let secret = secret::make().map_err(failed)?;
             nodes.both(|_| Task::Secret(Some(secret.clone())))?;
-            nodes.adjust()
+            nodes.adjust()?;
+            nodes.both(|_| Task::Encryption(Request::Renew))?;
+            nodes.with_encryption(|pair| pair.exchange().map(drop))
         }
         Step::Corosync { apart } => {
             // As long as one of corosync-keygen.
-            let key = secret::random::<256>().map_err(random)?;
+            let key = random::draw::<256>().map_err(failed)?;
             nodes.both(|_| Task::Key(Some(key.to_vec())))?;
             (0..=usize::from(apart))
                 .try_for_each(|which| nodes.ask(which, &Task::ReloadCorosync).map(drop))

@@ -15,6 +15,7 @@ mod claims;
 mod cluster;
 mod conditions;
 mod disks;
+mod encryption;
 mod etcd;
 mod fail_fast;
 mod finding;
@@ -117,6 +118,7 @@ pub fn examine(node: &Node<'_>) -> Vec<Finding> {
     all.extend(real_time::examine(node));
     all.extend(setup::examine(node));
     all.extend(secrets::examine(node));
+    all.extend(encryption::examine(node));
     all.extend(witness::examine(node));
     all.extend(certificates::examine(node));
     all.extend(software::examine(node));

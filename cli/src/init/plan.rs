@@ -20,6 +20,8 @@ pub enum InitStep {
     Key,
     /// The channel between the agents.
     ExchangeKeys,
+    /// The keys and policies by which the kernel encrypts the replication.
+    Encrypt,
     /// The backing files or devices, DRBD, and the file system.
     Volume,
     /// The cluster and the agents.
@@ -272,6 +274,10 @@ fn steps(
     }
     let words = "let the two agents connect to each other, with ssh keys that allow nothing else";
     steps.push((InitStep::ExchangeKeys, vec![words.to_owned()]));
+    if config.drbd.encrypt {
+        let words = "encrypt the replication, with keys that change each day";
+        steps.push((InitStep::Encrypt, vec![words.to_owned()]));
+    }
     if plan.wipe.contains(&true) || !volume_is_made(nodes, plan.voter, config) {
         let mut words = Vec::new();
         for (node, overwrite) in nodes.iter().zip(plan.overwrite) {
@@ -351,16 +357,25 @@ pub(super) mod tests {
         let (one, two) = (fresh("alpha", true), fresh("beta", false));
         let there = planned(&two, &one);
         assert_eq!((planned(&one, &two).voter, there.voter), (0, 1));
-        use InitStep::{ExchangeKeys, Files, Key, Resources, Secret, Start, Volume};
-        let all = [Secret, Files, Key, ExchangeKeys, Volume, Start, Resources];
+        use InitStep::{Encrypt, ExchangeKeys, Files, Key, Resources, Secret, Start, Volume};
+        let all = [
+            Secret,
+            Files,
+            Key,
+            ExchangeKeys,
+            Encrypt,
+            Volume,
+            Start,
+            Resources,
+        ];
         assert_eq!(kinds(&there), all);
-        let last = &there.steps[6].1[0];
+        let last = &there.steps[7].1[0];
         assert!(
             last.contains("alpha's databases") && last.contains("beta becomes"),
             "{last}"
         );
         let ready = plan([&one, &two], &config(), &[], false).unwrap();
-        assert_eq!(kinds(&ready), all[..5]);
+        assert_eq!(kinds(&ready), all[..6]);
     }
 
     #[test]
@@ -374,7 +389,12 @@ pub(super) mod tests {
             node.backing = backing(file_system(), Some(current));
         }
         let [one, two] = &nodes;
-        let rest = [InitStep::ExchangeKeys, InitStep::Start, InitStep::Resources];
+        let rest = [
+            InitStep::ExchangeKeys,
+            InitStep::Encrypt,
+            InitStep::Start,
+            InitStep::Resources,
+        ];
         assert_eq!(kinds(&planned(one, two)), rest);
         assert!(planned(one, two).cluster);
         let joined = [one, two].map(|node| NodeState {

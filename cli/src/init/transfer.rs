@@ -34,6 +34,7 @@ impl Nodes<'_> {
                 InitStep::Files => self.both(|_| Task::Files).map(drop)?,
                 InitStep::Key => self.share_key(plan.key)?,
                 InitStep::ExchangeKeys => self.exchange_keys()?,
+                InitStep::Encrypt => self.with_encryption(|pair| pair.begin().map(drop))?,
                 InitStep::Volume => self.volume(plan, say)?,
                 InitStep::Start => {
                     let cluster = plan.cluster;
@@ -79,6 +80,8 @@ mod tests {
     use two_node_ha_sample::FENCED;
 
     use super::super::plan;
+    use two_node_ha_planner::encryption::{self, Link, Offer, Request};
+
     use super::*;
     use crate::tasks::{BackingDevice, Cluster, Configuration, NodeInterface, NodeState, fresh};
 
@@ -98,6 +101,7 @@ mod tests {
         asks: bool,
         key: Option<Vec<u8>>,
         knows: bool,
+        encrypts: bool,
         backing: Option<BackingDevice>,
         up: bool,
         started: bool,
@@ -234,7 +238,23 @@ mod tests {
                     let backing = world.nodes[me].backing.get_or_insert(created("4"));
                     return Ok(Answer::Backing(backing.clone()));
                 }
-                Task::Up => world.nodes[me].up = true,
+                Task::Encryption(request) => {
+                    world.nodes[me].encrypts = true;
+                    let link = Link {
+                        own: [0; 4].into(),
+                        peer: [0; 4].into(),
+                    };
+                    return Ok(Answer::Encryption(match request {
+                        Request::Meet(_) => {
+                            encryption::Answer::Offer(Offer::of_older_version(link))
+                        }
+                        _ => encryption::Answer::Done,
+                    }));
+                }
+                Task::Up => {
+                    assert!(world.nodes.iter().all(|node| node.encrypts));
+                    world.nodes[me].up = true;
+                }
                 Task::Replication => {
                     let current = |node: &Node| node.backing.as_ref()?.drbd.clone();
                     let [one, two] = [0, 1].map(|which| current(&world.nodes[which]));

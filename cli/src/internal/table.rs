@@ -136,6 +136,12 @@ pub const COMMANDS: &[Internal] = &[
         instead: "To follow a takeover: `two-node-ha status` on the node that is taking over",
     },
     Internal {
+        words: "peer protect",
+        place: Units(&["pacemaker.service"]),
+        job: "keeps an encrypted replication from beginning in clear text, when pacemaker.service starts",
+        instead: "To see whether the replication is encrypted: `two-node-ha doctor`",
+    },
+    Internal {
         words: "peer serve",
         place: Pipe,
         job: "passes the requests of the other node's agent on, which arrive by ssh",

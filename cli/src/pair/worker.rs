@@ -5,6 +5,7 @@
 //! then frees the lock.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -144,11 +145,27 @@ impl Runner for Until<'_> {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         System::new().read(path)
     }
+
+    fn connect(&self, from: Option<IpAddr>, to: SocketAddr, within: Duration) -> io::Result<()> {
+        System::new().connect(from, to, within)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_task_reaches_the_network() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        Until(&Interrupt::default())
+            .connect(
+                None,
+                listener.local_addr().unwrap(),
+                Duration::from_secs(60),
+            )
+            .unwrap();
+    }
 
     #[test]
     fn a_token_is_revoked_when_the_input_ends_and_not_before() {

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use socket2::{Domain, Socket, Type};
 use two_node_ha_command::{Call, Error, Output, Runner, System};
 use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_datastore::etcd::client::EtcdClient;
@@ -36,9 +35,6 @@ pub trait Outside: Runner + Send + Sync {
 
     /// Reads the datastore through that node, which succeeds only while it has a leader.
     fn read_datastore(&self, paths: &Paths, config: &Config, node: &Node) -> Result<(), String>;
-
-    /// Opens a TCP connection, and closes it.
-    fn connect(&self, from: Option<IpAddr>, to: SocketAddr) -> io::Result<()>;
 }
 
 impl Outside for System {
@@ -70,14 +66,6 @@ impl Outside for System {
             Ok(api.get("/readyz", &[]).map(drop)?)
         }
     }
-
-    fn connect(&self, from: Option<IpAddr>, to: SocketAddr) -> io::Result<()> {
-        let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
-        if let Some(from) = from {
-            socket.bind(&SocketAddr::new(from, 0).into())?;
-        }
-        socket.connect_timeout(&to.into(), PATIENCE)
-    }
 }
 
 /// An [`Outside`] that can be cloned, and passed as a [`Runner`].
@@ -100,5 +88,9 @@ impl Runner for SharedOutside {
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         self.0.read(path)
+    }
+
+    fn connect(&self, from: Option<IpAddr>, to: SocketAddr, within: Duration) -> io::Result<()> {
+        self.0.connect(from, to, within)
     }
 }

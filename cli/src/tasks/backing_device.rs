@@ -7,6 +7,7 @@ use std::path::Path;
 
 use rustix::fs::{SeekFrom, seek};
 use serde::{Deserialize, Serialize};
+use two_node_ha_config::{Backing, Volume};
 use two_node_ha_copies::Generation;
 use two_node_ha_disk::{effects, find_data, growing};
 
@@ -68,6 +69,50 @@ impl BackingDevice {
             drbd,
             content,
         }))
+    }
+}
+
+/// Why a node's disk cannot take a copy of a volume of so many `bytes`. It is given as found, with the room for a new file.
+/// `is_ours` says whether DRBD's metadata on it is known to be this pair's.
+pub fn find_obstacle(
+    name: &str,
+    volume: &Volume,
+    (found, free): (Option<&BackingDevice>, u64),
+    bytes: u64,
+    is_ours: bool,
+    overwrite: bool,
+) -> Option<String> {
+    let path = volume.backing.path().display();
+    let size = match (found, &volume.backing) {
+        (Some(backing), _) => backing.size,
+        (None, Backing::Device(_)) => return Some(format!("there is no {path}")),
+        (None, Backing::File { size, .. }) if free < *size => {
+            return Some(format!("{path} takes {} MiB; make room", size >> 20));
+        }
+        (None, Backing::File { size, .. }) => *size,
+    };
+    // DRBD's metadata: a bit for each 4 KiB, and 36 KiB.
+    let needed = bytes + bytes / 32_768 + (36 << 10);
+    if size < needed {
+        return Some(format!(
+            "{path} has {size} bytes, and {} needs {needed}: use a larger disk, or raise {}.size",
+            volume.kind(),
+            volume.kind().table()
+        ));
+    }
+    let what = held(found?, is_ours).filter(|_| !overwrite)?;
+    Some(format!(
+        "{path} holds {what}, which would be lost. If it is not needed: --overwrite {name}:{path}"
+    ))
+}
+
+/// The data on a backing device that is not the pair's own copy.
+fn held(backing: &BackingDevice, is_ours: bool) -> Option<&str> {
+    match (&backing.drbd, &backing.content) {
+        (Some(copy), _) if is_ours || copy.just_created => None,
+        (Some(_), _) => Some("a copy of a DRBD volume"),
+        (None, Content::Data(what) | Content::FileSystem(what)) => Some(what),
+        (None, Content::Zero | Content::Blank) => None,
     }
 }
 
@@ -137,6 +182,8 @@ fn kind(file: &File) -> io::Result<Content> {
         Content::FileSystem("ext4".into())
     } else if has(0, b"XFSB") {
         Content::FileSystem("xfs".into())
+    } else if has(0, b"LUKS\xba\xbe") {
+        Content::Data("LUKS itself, in place of the device that it opens in /dev/mapper".into())
     } else if has(512, b"LABELONE") {
         Content::Data("a physical volume of LVM".into())
     } else if has(510, &[0x55, 0xAA]) {

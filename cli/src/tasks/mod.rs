@@ -3,6 +3,7 @@
 mod addresses;
 mod backing_device;
 pub mod configuration;
+mod encryption;
 mod growth;
 mod leftover;
 pub mod local;
@@ -14,12 +15,13 @@ mod nodes;
 mod overwrite;
 mod protocol;
 mod readdressing;
+pub mod relocation;
 mod source_address;
 mod state;
 mod storage;
 mod volume;
 
-pub use backing_device::{BackingDevice, Content};
+pub use backing_device::{BackingDevice, Content, find_obstacle};
 pub use growth::{Growth, Measured, Replica};
 pub use node::answer;
 pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};

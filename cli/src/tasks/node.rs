@@ -16,7 +16,8 @@ use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
 
 use super::local::{COROSYNC_KEY, Node, part};
-use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing};
+use super::relocation::Relocation;
+use super::{Answer, Ask, Readdressing, Task, configuration, newcomer, readdressing, relocation};
 use crate::setup::rendered::secret;
 use crate::witness::{self, Certificate};
 
@@ -86,12 +87,21 @@ impl Node<'_> {
             Task::Backing { overwrite } => {
                 return self.make_backing(*overwrite).map(Answer::Backing);
             }
+            Task::Encryption(request) => {
+                let answer = self.encryption().answer(request);
+                return answer
+                    .map(Answer::Encryption)
+                    .map_err(|error| error.to_string());
+            }
             // The resource is already up, but its resource file may have changed since.
-            Task::Up if self.drbd()?.is_some() => self.run("drbdadm", &["adjust", resource])?,
-            Task::Up => self.run("drbdadm", &["up", resource])?,
+            Task::Up if self.drbd()?.is_some() => self.connect_by("adjust")?,
+            Task::Up => self.connect_by("up")?,
             Task::Adjust => self.adjust()?,
             Task::ForStorage(task) => return self.with_storage(|node| node.take(task)),
-            Task::StorageFiles => self.with_storage(|node| node.write_storage_files())?,
+            Task::StorageFiles => {
+                relocation::accept_disks(paths, config, self.toml.as_bytes())?;
+                self.with_storage(|node| node.write_storage_files())?;
+            }
             Task::Replication => return self.replication(),
             Task::Equal { nothing_to_copy } => self.equal(*nothing_to_copy)?,
             Task::FileSystem => {
@@ -103,6 +113,12 @@ impl Node<'_> {
             Task::Grow { resource, growth } => {
                 return self.grow(resource, *growth).map(Answer::Measured);
             }
+            Task::Relocate(Relocation::Look { overwrite }) => {
+                return self.find_progress(overwrite).map(Answer::Relocation);
+            }
+            Task::Relocate(Relocation::Prepare { overwrite }) => self.prepare_disks(overwrite)?,
+            Task::Relocate(Relocation::Switch) => self.switch_disks()?,
+            Task::Relocate(Relocation::Finish) => self.delete_former_files()?,
             Task::Down if self.drbd()?.is_none() => {}
             Task::Down => self.run("drbdadm", &["down", resource])?,
             Task::Start { cluster } => self.start(*cluster)?,
@@ -194,6 +210,7 @@ impl Node<'_> {
             witness::take_back(self.paths, self.runner)?;
         }
         configuration::install(self.paths, self.toml)?;
+        relocation::accept_disks(self.paths, self.config, self.toml.as_bytes())?;
         let secret = secret::wanted(self.config, self.paths)?;
         for file in self.wrong_files(secret.as_deref())? {
             file.write(self.paths)?;

@@ -6,10 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_host::encryption;
 use two_node_ha_host::peer::keys::KeyExchange;
 use two_node_ha_host::snap::membership::JoinSettings;
 use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 
+use super::relocation::{Progress, Relocation};
 use super::{BackingDevice, Growth, Measured, NodeState, Readdressing};
 use crate::witness::Certificate;
 
@@ -56,6 +58,8 @@ pub enum Task {
     HasDatabases,
     /// Empty such a copy.
     Wipe,
+    /// Do this for the encryption of the replication.
+    Encryption(encryption::Request),
     /// Connect DRBD.
     Up,
     /// Write DRBD's resource file, and run `drbdadm adjust`.
@@ -71,6 +75,8 @@ pub enum Task {
     FileSystem,
     /// Grow one layer of the volume that is this resource of DRBD.
     Grow { resource: String, growth: Growth },
+    /// Take a step of the move of volumes to other disks.
+    Relocate(Relocation),
     /// Do this with the storage in the place of the volume.
     ForStorage(Box<Task>),
     /// Write the storage's resource file, and make its mount point and its units.
@@ -182,7 +188,11 @@ impl Task {
             Self::ForStorage(task) => task.timeout(),
             Self::Run { within, .. } => within.saturating_add(Duration::from_secs(60)),
             // These may read or write a whole disk.
-            Self::Look | Self::Backing { .. } | Self::Grow { .. } | Self::Command(_) => 24 * HOUR,
+            Self::Look
+            | Self::Backing { .. }
+            | Self::Grow { .. }
+            | Self::Relocate(_)
+            | Self::Command(_) => 24 * HOUR,
             _ => HOUR,
         }
     }
@@ -231,6 +241,10 @@ pub enum Answer {
     /// Answers [`Task::Backing`].
     #[serde(rename = "ground")]
     Backing(BackingDevice),
+    /// Answers [`Task::Encryption`].
+    Encryption(encryption::Answer),
+    /// Answers [`Relocation::Look`].
+    Relocation(Progress),
     /// Answers [`Task::Grow`].
     Measured(Measured),
     /// Answers [`Task::Replication`].

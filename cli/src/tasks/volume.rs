@@ -26,7 +26,7 @@ impl Node<'_> {
             file.write(self.paths)?;
         }
         if self.drbd()?.is_some() {
-            self.run("drbdadm", &["adjust", &self.config.volume.resource])?;
+            self.connect_by("adjust")?;
         }
         if let Some(file) = file::of_storage(self.config, self.paths, secret.as_deref()) {
             file.write(self.paths)?;
@@ -36,6 +36,14 @@ impl Node<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Runs a command of drbdadm that may connect from another address or port than before.
+    pub(super) fn connect_by(&self, verb: &str) -> Result<(), String> {
+        self.encryption()
+            .protect()
+            .map_err(|error| error.to_string())?;
+        self.run("drbdadm", &[verb, &self.config.volume.resource])
     }
 
     /// The backing file or device of DRBD.

@@ -1,7 +1,5 @@
 //! What the agents, Kubernetes and the network answer.
 
-use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -98,23 +96,10 @@ impl Outside for On {
         let runs = world.machines[usize::from(node.name == NAMES[1])].services;
         runs.then(|| world.require_service()).ok_or("refused")?
     }
-
-    fn connect(&self, _: Option<IpAddr>, to: SocketAddr) -> io::Result<()> {
-        let world = self.world();
-        match &world.machines[1 - self.node] {
-            peer if !peer.is_on
-                || world.has(Trouble::NoReplication) && to.port() == world.config.drbd.port =>
-            {
-                Err(io::ErrorKind::TimedOut.into())
-            }
-            peer if peer.drbd && !world.is_connected() => Ok(()),
-            _ => Err(io::ErrorKind::ConnectionRefused.into()),
-        }
-    }
 }
 
 impl Peer for On {
-    fn ask(&self, _: &peer::Request, _: Duration) -> Result<peer::Response, Error> {
+    fn ask(&self, request: &peer::Request, _: Duration) -> Result<peer::Response, Error> {
         let world = self.world();
         let status = world
             .status(self.node)
@@ -123,9 +108,18 @@ impl Peer for On {
             host: NAMES[self.node].into(),
             complaint: "timed out".into(),
         };
-        status
-            .map(|status| peer::Response::Status(status.into()))
-            .ok_or(silent)
+        let status = status.ok_or(silent)?;
+        let peer::Request::Order {
+            order: peer::Order::Encryption(request),
+            ..
+        } = request
+        else {
+            return Ok(peer::Response::Status(status.into()));
+        };
+        Ok(match world.machines[self.node].encrypt(Some(request)) {
+            Ok(answer) => peer::Response::Encryption { answer },
+            Err(reason) => peer::Response::Refused { reason },
+        })
     }
 
     fn fetch(&self, _: &peer::Request, _: &Path, _: Duration) -> Result<peer::Response, Error> {

@@ -7,12 +7,14 @@ use std::time::Duration;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Call, Runner as _};
 use two_node_ha_config::{Host, parse};
+use two_node_ha_host::encryption::Request;
 use two_node_ha_host::lock::Lock;
 use two_node_ha_node::Paths;
 
 use super::witness;
 use super::world::{On, STRANGER, Trouble, World};
 use crate::pair::{self, Channel, Remote, Transport};
+use crate::tasks::relocation::Relocation;
 use crate::tasks::{Answer, Ask, Cluster, NodeState, Task, answer};
 
 struct Worker {
@@ -103,6 +105,10 @@ fn changes(task: &Task) -> bool {
             | Task::OwnSettings
             | Task::LackingAddresses(_)
             | Task::LackingFiles(_)
+            | Task::Relocate(Relocation::Look { .. })
+            | Task::Encryption(
+                Request::PrepareProbe { .. } | Request::Knock { .. } | Request::AskArrival(_)
+            )
     )
 }
 

@@ -5,8 +5,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use two_node_ha_config::{Config, PEER_HOME};
+use two_node_ha_config::{Config, Host, PEER_HOME, parse};
 use two_node_ha_disk::link::kept_name;
+use two_node_ha_host::encryption::scripted_kernel::ScriptedKernel;
+use two_node_ha_host::encryption::{Answer, Encryption, Request};
 use two_node_ha_host::lock::Lock;
 use two_node_ha_host::store::{Record as _, journal_or_new};
 use two_node_ha_node::Paths;
@@ -38,6 +40,7 @@ pub struct Machine {
     pub standby: bool,
     pub drbd: bool,
     pub diskless: bool,
+    pub kernel: ScriptedKernel,
     /// Its copy counts although the node is taken out.
     pub is_relied_on: bool,
     pub agent: bool,
@@ -72,6 +75,7 @@ impl Machine {
             standby: false,
             drbd: false,
             diskless: false,
+            kernel: ScriptedKernel::default(),
             is_relied_on: false,
             agent: false,
             services: true,
@@ -135,6 +139,46 @@ impl Machine {
         }
         (self.pacemaker, self.agent) = (true, true);
         self.start_corosync();
+        fs::write(
+            self.paths.encryption(),
+            r#"{"format": 1, "stage": "required"}"#,
+        )
+        .unwrap();
+        self.protect();
+    }
+
+    /// Its agent's answer, or with `None` what Pacemaker's unit does first.
+    pub fn encrypt(&self, request: Option<&Request>) -> Result<Answer, String> {
+        let toml = fs::read_to_string(self.paths.config()).unwrap_or_default();
+        let config = &parse(&toml, "", Host::Node(self.name)).map_err(|_| "no configuration")?;
+        let own = Encryption {
+            config,
+            paths: &self.paths,
+            runner: &self.kernel,
+        };
+        let answer = request.map_or_else(
+            || own.protect().map(|()| Answer::Done),
+            |request| own.answer(request),
+        );
+        answer.map_err(|error| error.to_string())
+    }
+
+    pub fn protect(&self) {
+        let _ = self.encrypt(None);
+    }
+
+    /// Whether DRBD could send or take clear text at the address in its resource file.
+    pub fn is_exposed(&self) -> bool {
+        let text = fs::read_to_string(self.at("/etc/drbd.d/r0.res")).unwrap_or_default();
+        let own = text
+            .split(&format!("on {} ", self.name))
+            .nth(1)
+            .unwrap_or_default();
+        let address = own
+            .split("address")
+            .nth(1)
+            .and_then(|rest| rest.split(':').next());
+        address.is_some_and(|address| self.kernel.protects(address.trim(), 7788) != [true; 2])
     }
 
     pub fn start_corosync(&mut self) {
@@ -196,7 +240,11 @@ impl Machine {
             };
             if fs::read_link(&state).ok().as_ref() != Some(&target) {
                 fs::create_dir_all(spare).unwrap();
-                fs::write(paths.accepted(), "").unwrap();
+                fs::File::options()
+                    .append(true)
+                    .create(true)
+                    .open(paths.accepted())
+                    .unwrap();
                 fs::remove_file(&state)
                     .or_else(|_| fs::rename(&state, kept_name(&state)))
                     .unwrap();

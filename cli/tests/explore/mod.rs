@@ -63,7 +63,11 @@ const LINES: &[(&str, &[&str])] = &[
         "apply --yes --renew-witness",
         &["a witness is to be added", "with a witness"],
     ),
-    ("apply --yes --interrupt", &["well"]),
+    ("apply --yes --interrupt", &["well", "clear text"]),
+    (
+        "apply --yes --overwrite hatwo:/dev/new",
+        &["the volume is to move"],
+    ),
     ("clear", &["well"]),
     ("maintenance off hatwo", &["well"]),
     ("move hatwo", &["well"]),
@@ -283,6 +287,127 @@ fn a_peer_that_misses_the_end_of_a_maintenance_is_left_to_the_agent_until_the_ne
     on.world().switch_off(1);
     assert!(is_deferred_by("maintenance off"));
     assert!(!is_deferred_by("maintenance on"));
+}
+
+#[test]
+fn a_firewall_against_esp_stops_each_command_before_its_first_change() {
+    fn block(on: &world::On) {
+        on.world().machines[1].kernel.tables().is_blocked = true;
+    }
+    let scenes: [(fn(&world::On), _); 3] = [
+        (|on| block(new_machine(on)), "replace hatwo --yes"),
+        (block, "readdress 10.0.0.2=10.0.1.2 --yes"),
+        (
+            |on| {
+                *on.world() = world::World::plain();
+                block(on)
+            },
+            "init --yes",
+        ),
+    ];
+    for (prepare, line) in scenes {
+        let run = Scene::new(prepare).run(0, line, None);
+        let why = run.result.unwrap_err();
+        assert!(
+            why.contains("ufw allow proto esp") && run.changes == 0,
+            "{line}: {why}"
+        );
+    }
+    let on = world::On::new(world::World::well(), typing::typed);
+    block(states::in_clear_text(&on));
+    let list_encrypted = || {
+        Vec::from_iter(
+            on.world()
+                .machines
+                .iter()
+                .map(|m| !m.is_exposed() && m.paths.encryption().exists()),
+        )
+    };
+    assert!(
+        typing::typed(&on, "apply --yes")
+            .unwrap_err()
+            .contains("exit 3")
+    );
+    assert!(
+        on.world()
+            .machines
+            .iter()
+            .all(|m| !m.paths.encryption().exists())
+    );
+    on.world().machines[1].kernel.tables().is_blocked = false;
+    typing::typed(&on, "apply --yes").unwrap();
+    assert_eq!(list_encrypted(), [true; 2]);
+}
+
+#[test]
+fn a_volume_moves_only_to_a_disk_that_is_free_and_only_by_itself() {
+    fn link_new_disk(on: &world::On, target: &str) {
+        let m = &on.world().machines[0];
+        std::fs::remove_file(m.at("/dev/new")).unwrap();
+        std::os::unix::fs::symlink(m.at(target), m.at("/dev/new")).unwrap();
+    }
+    let on = world::On::new(world::World::well(), typing::typed);
+    link_new_disk(states::to_another_disk(&on), "/opt/drbd0-backstore");
+    typing::typed(&on, "apply --yes").unwrap();
+    let accepted = std::fs::read_to_string(on.world().machines[0].paths.accepted()).unwrap();
+    assert!(
+        accepted.contains("/dev/new") && on.world().voter == Some(0),
+        "another name moves nothing"
+    );
+    let refusals: [(fn(&world::On), _); 6] = [
+        (|on| link_new_disk(on, "/dev/lodrbd"), "is in use"),
+        (
+            |on| {
+                std::fs::write(
+                    on.world().machines[0].paths.former_config(),
+                    world::TOML.replace("drbd0-", "third-"),
+                )
+                .unwrap()
+            },
+            "another move",
+        ),
+        (
+            |on| on.world().machines[1].write("/dev/new", vec![7; 64 << 10]),
+            "--overwrite hatwo:/dev/new",
+        ),
+        (
+            |on| on.world().machines[1].write("/sys/class/block/drbd0-backstore/size", "800"),
+            "use a larger disk",
+        ),
+        (
+            |on| on.world().machines[1].write(two_node_ha_config::PATH, &*world::TOML),
+            "copy the file there",
+        ),
+        (
+            |on| {
+                std::fs::write(
+                    on.world().machines[0].paths.accepted(),
+                    format!("drbd.port = 7000\n{}", *world::TOML),
+                )
+                .unwrap()
+            },
+            "also changes drbd.port",
+        ),
+    ];
+    for (prepare, words) in refusals {
+        let on = world::On::new(world::World::well(), typing::typed);
+        prepare(states::to_another_disk(&on));
+        let why = typing::typed(&on, "apply --yes").unwrap_err();
+        assert!(why.contains(words) && on.world().changes == 0, "{why}");
+    }
+    let on = world::On::new(world::World::well(), typing::typed);
+    typing::typed(states::to_another_disk(&on), "apply --yes").unwrap();
+    let world = on.world();
+    let has_moved = |m: &machine::Machine| {
+        m.disk.0.ends_with("new")
+            && m.is_up_to_date()
+            && !m.at("/opt/drbd0-backstore").exists()
+            && !m.paths.former_config().exists()
+    };
+    assert!(
+        world.harm.is_none() && world.machines.iter().all(has_moved),
+        "{world:#?}"
+    );
 }
 
 #[test]

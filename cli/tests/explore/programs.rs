@@ -1,9 +1,12 @@
 //! The programs that the commands run.
 
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::time::Duration;
 use std::{fs, io};
 
 use two_node_ha_command::{Call, Error, Exit, Output, Runner};
+use two_node_ha_config::{Host, parse};
 use two_node_ha_host::store::Record as _;
 use two_node_ha_planner::record::Epoch;
 use two_node_ha_planner::world::first_epoch;
@@ -25,6 +28,9 @@ impl Runner for On {
                 args,
                 ..call.clone()
             });
+        }
+        if words.contains(&"xfrm") || words.contains(&"-batch") {
+            return self.world().machines[self.node].kernel.run(call);
         }
         let troubles = self.world().troubles.clone();
         let said = if troubles
@@ -65,6 +71,19 @@ impl Runner for On {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let version = path.ends_with("drbd/version").then(|| b"8.4.11".into());
         version.ok_or(io::ErrorKind::NotFound.into())
+    }
+
+    fn connect(&self, _: Option<IpAddr>, to: SocketAddr, _: Duration) -> io::Result<()> {
+        let world = self.world();
+        match &world.machines[1 - self.node] {
+            peer if !peer.is_on
+                || world.has(Trouble::NoReplication) && to.port() == world.config.drbd.port =>
+            {
+                Err(io::ErrorKind::TimedOut.into())
+            }
+            peer if peer.drbd && !world.is_connected() => Ok(()),
+            _ => Err(io::ErrorKind::ConnectionRefused.into()),
+        }
     }
 }
 
@@ -138,7 +157,11 @@ impl World {
                 let _ = fs::remove_dir_all(point);
                 String::new()
             }
-            ["losetup" | "hostname" | "systemd-id128", ..] => "it".into(),
+            ["losetup", "--associated", _] => String::new(),
+            [
+                "losetup" | "systemd-escape" | "hostname" | "systemd-id128",
+                ..,
+            ] => "it".into(),
             [agent, ..] if agent.ends_with("fence_lab") => String::new(),
             ["corosync-cmapctl", "-g", _] if m.pacemaker => "it = 0".into(),
             ["findmnt" | "journalctl" | "corosync-cmapctl", ..] => {
@@ -149,9 +172,29 @@ impl World {
     }
 
     fn act(&mut self, node: usize, words: &[&str]) -> Result<(), String> {
+        if let ["drbdadm", "up" | "adjust", _] = words {
+            self.forbid_clear_text(node);
+        }
         let is_voter = self.voter == Some(node);
         let m = &mut self.machines[node];
         match words {
+            ["systemctl", "daemon-reload"] => {
+                let accepted = fs::read_to_string(m.paths.accepted()).unwrap_or_default();
+                if let Ok(config) = parse(&accepted, "", Host::Any) {
+                    let disk = m.at(config.volume.backing.path());
+                    let is_swapped =
+                        std::mem::replace(&mut m.disk.0, disk.clone()) != disk && m.drbd;
+                    self.forbid(is_swapped, "a running DRBD loses its disk");
+                }
+            }
+            ["shred", .., file] => {
+                fs::remove_file(file).unwrap();
+                let is_whole = m.disk.0 != Path::new(file) && m.is_up_to_date();
+                self.forbid(
+                    !is_whole,
+                    "the former copy is deleted before the new one is whole",
+                );
+            }
             ["systemctl", verb, units @ ..] => self.systemctl(node, verb, units),
             ["drbdadm", "down", _] if is_voter => return Err("the device is open".into()),
             ["drbdadm", "create-md", ..] if m.drbd && !m.diskless => {
@@ -214,6 +257,14 @@ impl World {
         Ok(())
     }
 
+    fn forbid_clear_text(&mut self, node: usize) {
+        let is_due = !self.has(Trouble::ClearText) && self.machines[node].paths.config().exists();
+        self.forbid(
+            is_due && self.machines[node].is_exposed(),
+            "DRBD may use clear text",
+        );
+    }
+
     fn systemctl(&mut self, node: usize, verb: &str, units: &[&str]) {
         if units.contains(&"sbd") {
             self.machines[node].sbd_enabled = verb == "enable";
@@ -238,6 +289,8 @@ impl World {
                 "pacemaker" if runs => {
                     (m.pacemaker, m.starts) = (is_set_up, m.starts + 1);
                     m.start_corosync();
+                    m.protect();
+                    self.forbid_clear_text(node);
                 }
                 "pacemaker" => self.stop_pacemaker(node),
                 "two-node-ha-k8s" => m.agent = runs && is_set_up,

@@ -64,6 +64,16 @@ pub const STATES: &[State] = &[
             .set_flags(Flags::Inconsistent)
     }),
     ("no replication", |on| _ = with(on, &[NoReplication])),
+    ("clear text", |on| _ = in_clear_text(on)),
+    ("the volume is to move", |on| _ = to_another_disk(on)),
+    ("the volume is to move, slowly", |on| {
+        _ = with(to_another_disk(on), &[SlowResync])
+    }),
+    ("the volume is to move, spare stale", |on| {
+        with(to_another_disk(on), &[SlowResync]).world().machines[1]
+            .disk
+            .set_flags(Flags::Inconsistent)
+    }),
     ("peer of another pair", |on| add_stranger(on, true)),
     ("peer of another cluster", |on| {
         *on.world() = World::plain();
@@ -270,5 +280,28 @@ fn half_restored(on: &On) -> &On {
 /// The last restore was cut after it had started hatwo's API, which has taken writes since.
 fn old_restore(on: &On) -> &On {
     fs::write(on.world().machines[0].paths.restoring(), "a file").unwrap();
+    on
+}
+
+pub fn in_clear_text(on: &On) -> &On {
+    for m in &mut with(on, &[ClearText]).world().machines {
+        fs::remove_file(m.paths.encryption()).unwrap();
+        m.kernel = Default::default();
+    }
+    on
+}
+
+pub fn to_another_disk(on: &On) -> &On {
+    for m in &on.world().machines {
+        fs::write(m.paths.accepted(), &*TOML).unwrap();
+        m.write(
+            two_node_ha_config::PATH,
+            TOML.replace(
+                "backing_file = \"/opt/drbd0-backstore",
+                "backing_device = \"/dev/new",
+            ),
+        );
+        m.write("/dev/new", vec![0; super::disk::SIZE as usize]);
+    }
     on
 }

@@ -28,6 +28,8 @@ pub enum Trouble {
     /// DRBD's link is down.
     NoReplication,
     SlowResync,
+    /// The pair was set up by a version without encryption.
+    ClearText,
     /// No node becomes the voter.
     NoStart,
     /// The agents do not reach each other.

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::{Call, Runner, describe_error};
+use crate::{Call, Runner, describe_error, succeed};
 
 /// `ip` could not be run, or has refused.
 #[derive(Debug, thiserror::Error)]
@@ -35,4 +35,14 @@ pub fn run(
         true => Ok(String::from_utf8_lossy(&output.stdout).into()),
         false => Err(Error(output.failure(&call))),
     }
+}
+
+/// Runs lines of commands, up to the first that fails. They reach `ip` on its standard input, so they may have keys.
+///
+/// # Errors
+///
+/// If one fails, and if `ip` has not ended `within` that time.
+pub fn run_batch(runner: &dyn Runner, lines: &str, within: Duration) -> Result<(), Error> {
+    let call = Call::new("ip", within).args(["-batch", "-"]).input(lines);
+    succeed(runner, &call).map(drop).map_err(Error)
 }

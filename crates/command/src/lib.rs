@@ -17,6 +17,7 @@ pub mod scripted;
 use std::ffi::OsString;
 use std::fmt;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -296,6 +297,17 @@ pub trait Runner: std::fmt::Debug {
 
     /// Reads a small file, such as `/proc/drbd`.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
+
+    /// Opens a TCP connection, and closes it. A runner that does not pass this on to [`System`] has no network.
+    fn connect(&self, _from: Option<IpAddr>, _to: SocketAddr, _within: Duration) -> io::Result<()> {
+        Err(io::ErrorKind::NetworkUnreachable.into())
+    }
+}
+
+/// Whether the other machine has answered [`Runner::connect`]. A refusal is an answer.
+#[must_use]
+pub fn has_answered(connected: &io::Result<()>) -> bool {
+    (connected.as_ref().err()).is_none_or(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Places an absolute path below `root`.

@@ -1,6 +1,7 @@
 //! The runner for real programs.
 
 use std::io::{self, Read, Write};
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+use socket2::{Domain, Socket, Type};
 
 use crate::{Call, Error, Exit, Interrupt, Output, Runner, SEARCH_PATH, rooted};
 
@@ -41,6 +43,14 @@ impl Default for System {
 }
 
 impl Runner for System {
+    fn connect(&self, from: Option<IpAddr>, to: SocketAddr, within: Duration) -> io::Result<()> {
+        let socket = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
+        if let Some(from) = from {
+            socket.bind(&SocketAddr::new(from, 0).into())?;
+        }
+        socket.connect_timeout(&to.into(), within)
+    }
+
     fn run(&self, call: &Call) -> Result<Output, Error> {
         let started = Instant::now();
         let stdin = match call.input {

@@ -31,6 +31,8 @@ pub enum ConfigError {
     Unusable(String),
     /// The file has errors, or is not for this host.
     Invalid(Diagnostics),
+    /// The file is valid, and gives a volume another disk than DRBD has. Contains the message.
+    OtherDisk(String),
 }
 
 impl ConfigError {
@@ -39,7 +41,7 @@ impl ConfigError {
     #[must_use]
     pub fn public(&self) -> String {
         match self {
-            Self::Missing { .. } | Self::Unusable(_) => self.to_string(),
+            Self::Missing { .. } | Self::Unusable(_) | Self::OtherDisk(_) => self.to_string(),
             Self::Invalid(diagnostics) => format!(
                 "{}note: `two-node-ha check` shows the lines\n",
                 diagnostics.public()
@@ -52,7 +54,7 @@ impl ConfigError {
     pub fn brief(&self) -> String {
         match self {
             Self::Missing { file } => format!("{file} is not there"),
-            Self::Unusable(why) => why.clone(),
+            Self::Unusable(why) | Self::OtherDisk(why) => why.clone(),
             Self::Invalid(diagnostics) => {
                 let errors = diagnostics.errors();
                 let more = match errors {
@@ -81,7 +83,7 @@ impl fmt::Display for ConfigError {
                 "error: there is no configuration {file}; an example is \
                  /usr/share/doc/two-node-ha/two-node-ha.toml.example"
             ),
-            Self::Unusable(why) => writeln!(f, "error: {why}"),
+            Self::Unusable(why) | Self::OtherDisk(why) => writeln!(f, "error: {why}"),
             Self::Invalid(diagnostics) => write!(f, "{diagnostics}"),
         }
     }
@@ -121,7 +123,14 @@ impl Fallback {
     /// The warning shown in every status: the error, the configuration in use, and the remedy.
     #[must_use]
     pub fn warning(&self) -> String {
-        let remedy = match self.broken {
+        let remedy = match &self.broken {
+            ConfigError::OtherDisk(why) => {
+                return format!(
+                    "the configuration is not applied: {why}. Until `two-node-ha apply`, this node continues with {}; see \
+                     two-node-ha-runbook(7), \"A volume is to move to another disk\"",
+                    self.accepted_in_words()
+                );
+            }
             ConfigError::Missing { .. } => format!(
                 "Put it back from {}, then `systemctl daemon-reload` and `systemctl restart \
                  two-node-ha-k8s`",
@@ -209,8 +218,7 @@ impl fmt::Display for NoUsableConfig {
     }
 }
 
-/// Returns the configuration in `present` (the file in `/etc`), or falls back to the last accepted one. Calls
-/// `accepted` only if `present` is unusable or may have lost `k8s.distribution` or `k8s.datastore`.
+/// Returns the configuration in `present` (the file in `/etc`), or falls back to the last accepted one.
 ///
 /// # Errors
 ///
@@ -222,11 +230,9 @@ pub fn choose(
 ) -> Result<ChosenConfig, NoUsableConfig> {
     let broken = match usable(present, host) {
         Ok((config, bytes)) => {
-            if config.k8s.distribution == Distribution::K8S_DQLITE {
-                let accepted = accepted();
-                if let Some(lost) = lost_setting(present, &config, &accepted) {
-                    return fall_back(present, lost, &accepted, host);
-                }
+            let accepted = accepted();
+            if let Some(unfit) = find_unfit_change(present, &config, &accepted) {
+                return fall_back(present, unfit, &accepted, host);
             }
             return Ok(ChosenConfig {
                 danger: danger(&config, host),
@@ -240,15 +246,14 @@ pub fn choose(
     fall_back(present, broken, &accepted(), host)
 }
 
-/// Returns an error if the file omits the key by which the accepted configuration chooses etcd or MicroK8s.
-/// This happens when a configuration management tool overwrites the key that `init` added. Using the default would
-/// remove the gate of the running datastore.
-fn lost_setting(
+/// Returns an error if the running node cannot follow a valid file. With another disk, a boot would leave DRBD without its data,
+/// and the handlers would judge the wrong copy.
+fn find_unfit_change(
     present: &ConfigFile,
     config: &Config,
     accepted: &ConfigFile,
 ) -> Option<ConfigError> {
-    // Fast path, since the generator runs at every daemon-reload: identical files name the same datastore.
+    // Fast path, since the generator runs at every daemon-reload: identical files change nothing.
     if let (FileContent::Read { bytes, .. }, FileContent::Read { bytes: before, .. }) =
         (&present.content, &accepted.content)
     {
@@ -256,18 +261,41 @@ fn lost_setting(
             return None;
         }
     }
-    let running = usable(accepted, Host::Any).ok()?.0.k8s.distribution;
+    let running = usable(accepted, Host::Any).ok()?.0;
+    lost_setting(present, config, running.k8s.distribution).or_else(|| {
+        let (old, new) = config.find_other_disk(&running)?;
+        Some(ConfigError::OtherDisk(format!(
+            "{} moves {} from {} to {}",
+            present.name,
+            new.kind(),
+            old.backing.path().display(),
+            new.backing.path().display()
+        )))
+    })
+}
+
+/// Returns an error if the file omits the key by which the accepted configuration chooses etcd or MicroK8s.
+/// This happens when a configuration management tool overwrites the key that `init` added. Using the default would
+/// remove the gate of the running datastore.
+fn lost_setting(
+    present: &ConfigFile,
+    config: &Config,
+    running: &Distribution,
+) -> Option<ConfigError> {
     let (key, given) = match running.is_microk8s() {
         true => ("distribution", config.k8s.distribution_given),
         false => ("datastore", config.k8s.datastore_given),
     };
     let (what, line) = running.setting();
-    (!given && running != config.k8s.distribution).then(|| {
-        ConfigError::Unusable(format!(
-            "{} names no {key}, and this node runs {what}: add `{line}` to its table [k8s]",
-            present.name
-        ))
-    })
+    (!given
+        && config.k8s.distribution == Distribution::K8S_DQLITE
+        && running != config.k8s.distribution)
+        .then(|| {
+            ConfigError::Unusable(format!(
+                "{} names no {key}, and this node runs {what}: add `{line}` to its table [k8s]",
+                present.name
+            ))
+        })
 }
 
 /// A one-line warning, shown in every status, if the configuration is valid but dangerous on this host.
@@ -301,7 +329,9 @@ fn fall_back(
             broken,
             accepted: None,
         }),
-        Err(why @ (ConfigError::Unusable(_) | ConfigError::Invalid(_))) => Err(NoUsableConfig {
+        Err(
+            why @ (ConfigError::Unusable(_) | ConfigError::Invalid(_) | ConfigError::OtherDisk(_)),
+        ) => Err(NoUsableConfig {
             broken,
             accepted: Some(why.brief()),
         }),

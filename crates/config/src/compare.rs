@@ -61,9 +61,13 @@ fn matters(key: &str) -> bool {
         | "drbd.port"
         | "fencing.mode"
         | "fencing.promote_without_fencing" => true,
-        // These keys only affect how one node creates and accesses its backing file, or what one node has configured in
-        // Pacemaker.
-        "volume.size" | "volume.direct_io" | "volume.mount_options" => false,
+        // These keys only affect where and how one node keeps its copy, or what one node has configured in Pacemaker.
+        "volume.backing_file"
+        | "volume.backing_device"
+        | "volume.loop_symlink"
+        | "volume.size"
+        | "volume.direct_io"
+        | "volume.mount_options" => false,
         key => key.starts_with("node.") || key.starts_with("volume."),
     }
 }
@@ -154,7 +158,7 @@ pub fn facts(c: &Config) -> Facts {
     put!("volume", c.volume; resource device mount_point fstype;;
         backing_file = file, backing_device = device, loop_symlink = symlink, direct_io = direct_io,
         size = c.volume.backing.size().map(format_size), mount_options = options);
-    put!("drbd", c.drbd; port verify_alg cram_hmac_alg shared_secret_file;
+    put!("drbd", c.drbd; port encrypt verify_alg cram_hmac_alg shared_secret_file;
         after_sb_0pri after_sb_1pri after_sb_2pri verify;
         resync_max_rate = c.drbd.resync_max_rate.map(format_size), resync_min_rate = format_size(c.drbd.resync_min_rate));
     let storage = c.storage.as_ref();
@@ -195,7 +199,7 @@ pub fn facts(c: &Config) -> Facts {
 
     let given = |secret: &Option<String>| secret.as_ref().map(|_| "given");
     let repository = c.backup.repository.as_ref();
-    put!("backup", c.backup; directory keep append_only freeze_timeout; schedule verify; command = given(&c.backup.command),
+    put!("backup", c.backup; directory keep keep_files append_only freeze_timeout; schedule verify; command = given(&c.backup.command),
         repository = repository.map(|own| if own.location.contains("://") && own.location.contains('@') || crate::find_possible_password(&own.location).is_some() { "given" } else { &own.location }),
         password_file = repository.map(|_| "given"), environment_file = repository.and_then(|own| own.environment_file.as_ref()).map(|_| "given"));
     put!("notify", c.notify; after interval repeat;; command = given(&c.notify.command), webhook = given(&c.notify.webhook));

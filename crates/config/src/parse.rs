@@ -287,6 +287,7 @@ fn drbd(r: &mut Reader<'_>, s: &Section<'_>) -> Drbd {
         after_sb_1pri: after_sb("after_sb_1pri"),
         after_sb_2pri: after_sb("after_sb_2pri"),
         port: r.port(s, "port").unwrap_or_default(),
+        encrypt: r.boolean(s, "encrypt").unwrap_or(true),
         verify: Schedule::named(r.choice(s, "verify")),
         verify_alg: r.choice(s, "verify_alg").unwrap_or_default().to_owned(),
         cram_hmac_alg: r.choice(s, "cram_hmac_alg").unwrap_or_default().to_owned(),

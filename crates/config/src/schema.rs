@@ -239,6 +239,8 @@ pub struct Drbd {
     pub after_sb_1pri: AfterSb,
     /// `after-sb-2pri`. Default disconnect.
     pub after_sb_2pri: AfterSb,
+    /// Whether the replication is to be encrypted. Default true.
+    pub encrypt: bool,
     /// When the two copies are compared by an online verification. Default monthly.
     pub verify: Schedule,
     /// `verify-alg`. Default `sha256`.

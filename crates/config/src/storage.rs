@@ -129,6 +129,13 @@ impl Config {
             .chain(self.for_storage().map(Cow::Owned))
     }
 
+    /// The first volume whose backing file or device has another path in `former`: as it is there, and here.
+    #[must_use]
+    pub fn find_other_disk<'a>(&'a self, former: &'a Self) -> Option<(&'a Volume, &'a Volume)> {
+        let mut both = former.volumes().zip(self.volumes());
+        both.find(|(old, new)| old.backing.path() != new.backing.path())
+    }
+
     /// The volumes, the datastore's first.
     pub fn volumes(&self) -> impl DoubleEndedIterator<Item = &Volume> {
         [&self.volume]

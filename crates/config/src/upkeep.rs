@@ -65,6 +65,8 @@ pub struct Backup {
     pub directory: PathBuf,
     /// How many of them it keeps.
     pub keep: u32,
+    /// Whether it keeps any. By default only without a repository, since the files are not encrypted.
+    pub keep_files: bool,
     /// A line for the shell that gets each new backup on its standard input.
     pub command: Option<String>,
     /// Where the voter sends the datastore and the claims.
@@ -75,6 +77,14 @@ pub struct Backup {
     pub append_only: bool,
     /// How long a pod may be frozen while its claims are cloned.
     pub freeze_timeout: Duration,
+}
+
+impl Backup {
+    /// Whether each node makes a backup of its own, to keep it or for the command.
+    #[must_use]
+    pub fn makes_files(&self) -> bool {
+        self.keep_files || self.command.is_some()
+    }
 }
 
 /// A repository of restic.
@@ -167,7 +177,14 @@ pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
             );
         }
     }
+    let keep_files = r.boolean(&s, "keep_files").unwrap_or(location.is_none());
+    if !keep_files && !r.given("backup.repository", 0) && !r.given("backup.command", 0) {
+        let fault = Fault::from("no backup would be kept anywhere")
+            .help("set backup.repository or backup.command, or remove this key");
+        r.error_at("backup.keep_files", 0, fault);
+    }
     Backup {
+        keep_files,
         repository: location
             .zip(password_file)
             .map(|(location, password_file)| Repository {

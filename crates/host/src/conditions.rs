@@ -79,6 +79,11 @@ fn find_unfinished_commands(paths: &Paths) -> Vec<Condition> {
             Kind::warning("readdressing", "A change of addresses has not finished"),
             "`two-node-ha readdress` is under way, or was interrupted",
         ),
+        (
+            paths.former_config(),
+            Kind::warning("relocating", "A volume is to move to another disk"),
+            "`two-node-ha apply` is moving a volume to another disk, or was interrupted",
+        ),
     ];
     let present = marks.into_iter().filter(|(mark, ..)| mark.exists());
     present.map(|(_, kind, what)| kind.raise(what)).collect()

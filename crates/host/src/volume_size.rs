@@ -152,7 +152,7 @@ pub fn record_metadata(
 }
 
 /// By sysfs: a sick disk does not keep that from answering, and DRBD's secondary cannot be opened.
-fn device_size(paths: &Paths, device: &Path) -> Option<u64> {
+pub fn device_size(paths: &Paths, device: &Path) -> Option<u64> {
     let device = paths.at(device).canonicalize().ok()?;
     let directory = paths
         .at(Path::new("/sys/class/block"))

@@ -248,6 +248,25 @@ impl Paths {
         self.state().join("rotating")
     }
 
+    /// The configuration that this node had accepted when `two-node-ha apply` began to move a volume to another disk, until
+    /// that move is finished.
+    #[must_use]
+    pub fn former_config(&self) -> PathBuf {
+        self.state().join("former.toml")
+    }
+
+    /// How far this node has come with the encryption of the replication. There is no such file while it sends clear text.
+    #[must_use]
+    pub fn encryption(&self) -> PathBuf {
+        self.state().join("encryption.json")
+    }
+
+    /// The key that this node has drawn for the replication, until it sends with it.
+    #[must_use]
+    pub fn next_replication_key(&self) -> PathBuf {
+        self.run().join("next-replication-key")
+    }
+
     /// The file that exists while `two-node-ha apply` adds, changes or removes the witness.
     #[must_use]
     pub fn changing_witness(&self) -> PathBuf {

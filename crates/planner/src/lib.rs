@@ -6,6 +6,7 @@
 pub mod claims;
 pub mod condition;
 mod decision;
+pub mod encryption;
 pub mod fitness;
 pub mod images;
 pub mod keepers;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use two_node_ha_config::Facts;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::claims::listing::Entry;
+use two_node_ha_planner::encryption;
 use two_node_ha_planner::images::{Description, Digest, Name, Needed};
 use two_node_ha_planner::keepers::lead::Holding;
 use two_node_ha_planner::printable::Printable;
@@ -127,7 +128,7 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Has the peer do something about the votes, a node that leaves, a lost disk, pods, or images. An older agent refuses those
+    /// Has the peer do something about the votes, a node that leaves, a lost disk, pods, images, or keys. An older agent refuses those
     /// that it does not know.
     Order {
         /// [`VERSION`]
@@ -223,6 +224,8 @@ pub enum Order {
         /// The images.
         names: Vec<Name>,
     },
+    /// The response is [`Response::Encryption`].
+    Encryption(encryption::Request),
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
@@ -332,6 +335,11 @@ pub enum Response {
     Digests {
         /// What each name means now. An image that the node lacks is left out.
         digests: BTreeMap<Name, Digest>,
+    },
+    /// The response to [`Order::Encryption`].
+    Encryption {
+        /// What that request names.
+        answer: encryption::Answer,
     },
     /// The response to [`Request::Configuration`].
     Compared,

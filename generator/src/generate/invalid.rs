@@ -62,7 +62,9 @@ impl Problem {
                     out.push_str(&format!("{source}:{line}:{column}: {message}\n"));
                 }
             }
-            ConfigError::Unusable(why) => out.push_str(&format!("{source}: {why}\n")),
+            ConfigError::Unusable(why) | ConfigError::OtherDisk(why) => {
+                out.push_str(&format!("{source}: {why}\n"))
+            }
             ConfigError::Missing { .. } => out.push_str(&format!("{source}: it is not there\n")),
         }
         if let Some(why) = &self.accepted {
@@ -114,6 +116,8 @@ pub fn write_beside(tree: &mut Tree, fallback: &Fallback, origin: Origin<'_>) {
             accepted = fallback.accepted,
             source = origin.source,
         )),
+        // That file is valid, and waits for `apply`.
+        ConfigError::OtherDisk(_) => return,
         ConfigError::Unusable(_) | ConfigError::Invalid(_) => {
             report.push_str(THEN_RESTART);
             report.push('\n');

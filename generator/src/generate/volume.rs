@@ -30,7 +30,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
         .collect();
     tree.file(
         format!("pacemaker.service.d/{DROP_IN}"),
-        pacemaker_drop_in(&units?.join(" "), origin),
+        pacemaker_drop_in(&units?.join(" "), origin)?,
     );
     Ok(())
 }
@@ -131,7 +131,7 @@ fn loop_drop_in(
     Ok(unit.finish())
 }
 
-fn pacemaker_drop_in(backing_unit: &str, origin: Origin<'_>) -> String {
+fn pacemaker_drop_in(backing_unit: &str, origin: Origin<'_>) -> Result<String, InvalidValue> {
     let mut unit = Unit::new(
         origin.source,
         "Pacemaker starts after the disk of its DRBD resource.",
@@ -154,7 +154,20 @@ fn pacemaker_drop_in(backing_unit: &str, origin: Origin<'_>) -> String {
     );
     unit.set("Restart", "always");
     unit.set("RestartPreventExitStatus", "100");
-    unit.finish()
+    unit.comment(
+        "An encrypted replication must not begin in clear text, even if the agent has not started.",
+    );
+    let node = origin
+        .node
+        .map(|node| argument("TWO_NODE_HA_NODE", &format!("--node={node}")));
+    let node = node
+        .transpose()?
+        .map_or_else(String::new, |node| format!(" {node}"));
+    unit.set(
+        "ExecStartPre",
+        &format!(":/usr/bin/two-node-ha peer protect{node}"),
+    );
+    Ok(unit.finish())
 }
 
 /// Masks the DRBD units that would compete with Pacemaker for the resource. Fails if the resource's name is too long

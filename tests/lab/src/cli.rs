@@ -354,7 +354,7 @@ pub fn main() -> Result<i32> {
                 args.api_server.get_or_insert(ApiServer::Real);
                 args.token.get_or_insert(form::Token::Product);
             }
-            if order.asks_clients() {
+            if order.needs_witness() {
                 (args.witness, args.setup) = (true, Some(Setup::New));
             }
             args.workloads |= order.moves_pods();

@@ -19,6 +19,7 @@ mod control;
 mod copies;
 mod demo;
 mod drbd;
+mod encryption;
 mod ending;
 mod etcd;
 mod fill;
@@ -52,6 +53,7 @@ mod tutorial;
 mod unfit;
 mod up;
 mod wait;
+mod wiretap;
 mod witness;
 mod worker;
 

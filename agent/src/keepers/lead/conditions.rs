@@ -5,10 +5,12 @@ use two_node_ha_copies::lead as record;
 use two_node_ha_host::backing_disk::{
     self, DISK_FAILED, NEWEST_COPY_LOST, STORAGE_DISK_FAILED, STORAGE_NEWEST_COPY_LOST,
 };
+use two_node_ha_host::crypttab;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::keepers::lead::{Lead, OwnCopy, View};
 use two_node_ha_planner::keepers::stall::Stall;
+use two_node_ha_planner::printable::printable;
 
 use crate::keepers::Board;
 
@@ -38,7 +40,11 @@ impl Subject<'_> {
     fn check(&self, view: Option<View>, stall: Option<Stall>) -> Option<Condition> {
         // A peer that a person has chosen may still need this node's DRBD, which `alone` then lets connect.
         let is_served = |view: &View| view.cluster.is_some_and(|cluster| cluster.is_peer_promoted);
-        if let Some(view) = view.filter(|view| view.has_lost_writes() && !is_served(view)) {
+        let loss = view.filter(|view| view.has_lost_writes() && !is_served(view));
+        if let Some(device) = crypttab::find_lock(self.paths, &self.config.volume) {
+            return Some(self.raise_lock(&device, loss.is_some()));
+        }
+        if let Some(view) = loss {
             return Some(self.raise_loss(&view));
         }
         let Self { here, peer, .. } = self;
@@ -90,6 +96,30 @@ impl Subject<'_> {
         };
         let what = format!("{} has failed: {}{how}", self.name_disk(), self.path());
         Some(kind.raise(what).with_remedy(remedy))
+    }
+
+    /// It has the kind of a failed disk, because the pair treats it as one.
+    fn raise_lock(&self, device: &str, has_newest: bool) -> Condition {
+        let (Self { here, peer, .. }, device) = (self, printable(device));
+        let kind = match (self.config.volume.kind(), has_newest) {
+            (VolumeKind::Datastore, false) => DISK_FAILED,
+            (VolumeKind::Datastore, true) => NEWEST_COPY_LOST,
+            (VolumeKind::Storage, false) => STORAGE_DISK_FAILED,
+            (VolumeKind::Storage, true) => STORAGE_NEWEST_COPY_LOST,
+        };
+        let newest = match has_newest {
+            true => format!(". It has the newest data, so {peer}'s copy is not served"),
+            false => String::new(),
+        };
+        kind.raise(format!(
+            "{} is locked: {} is not there, and {device} of /etc/crypttab is not open{newest}",
+            self.name_disk(),
+            self.path()
+        ))
+        .with_remedy(format!(
+            "on {here}, `journalctl -b -u 'systemd-cryptsetup@*'` says why, and `systemd-tty-ask-password-agent` takes a passphrase. \
+             Once the disk is unlocked, the rest happens by itself; see two-node-ha-runbook(7), \"A disk stays locked\""
+        ))
     }
 
     fn raise_loss(&self, view: &View) -> Condition {

@@ -151,6 +151,23 @@ fn list_changes(runner: &Scripted) -> Vec<String> {
 }
 
 #[test]
+fn a_disk_that_is_locked_is_not_called_failed() {
+    for (lead, id) in [(Ahead, "newest-copy-lost"), (Behind, "disk-failed")] {
+        let mut node = Node::new(lead).with_peer(Behind, OwnCopy::Attached);
+        let crypttab = node.place.paths.at("/etc/crypttab".as_ref());
+        std::fs::create_dir_all(crypttab.parent().unwrap()).unwrap();
+        std::fs::write(crypttab, "data /dev/sdb").unwrap();
+        let _ = std::fs::remove_file(node.disk());
+        node.settle(DISKLESS);
+        let raised = expect_raised(id, &node.conditions());
+        assert!(
+            raised.headline().ends_with("is locked") && raised.runbook == "A disk stays locked",
+            "{raised}"
+        );
+    }
+}
+
+#[test]
 fn a_node_that_has_lost_the_newest_copy_keeps_the_older_one_from_being_served_until_it_is_back() {
     let mut node = Node::new(Ahead).with_peer(Behind, OwnCopy::Attached);
     assert_eq!(node.settle(DISKLESS), ["rule add", "cibadmin --create"]);

@@ -1,7 +1,9 @@
 //! Whether anything shows that the peer is alive.
 
-use std::io::ErrorKind;
 use std::net::SocketAddr;
+
+use two_node_ha_command::{Runner as _, has_answered};
+use two_node_ha_datastore::PATIENCE;
 
 use crate::commands::typed;
 use crate::health::picture::PairStatus;
@@ -77,10 +79,7 @@ fn sign_of_life(picture: &PairStatus, peer: &str) -> Option<&'static str> {
 /// the agent's routing rules may block the peer's database ports but never this one.
 fn answers(site: &Site) -> Option<&'static str> {
     let address = SocketAddr::new(site.peer.address, site.config.peer.ssh_port);
-    let answered = match site.runner.connect(None, address) {
-        Ok(()) => true,
-        Err(error) => error.kind() == ErrorKind::ConnectionRefused,
-    };
+    let answered = has_answered(&site.runner.connect(None, address, PATIENCE));
     answered.then_some("its machine answers on the network")
 }
 

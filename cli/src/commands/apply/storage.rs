@@ -54,7 +54,7 @@ pub(super) fn accepted(site: &Site) -> Option<Config> {
     parse(decode(&bytes, PATH).ok()?, PATH, Host::Any).ok()
 }
 
-/// Refuses another place for a storage that is in use.
+/// Refuses another resource, device or mount point for a storage that is in use.
 pub(super) fn check_unchanged(site: &Site) -> Result<(), String> {
     let (Some(Storage { volume: old, .. }), Some(Storage { volume: new, .. })) = (
         accepted(site).and_then(|config| config.storage),
@@ -62,16 +62,9 @@ pub(super) fn check_unchanged(site: &Site) -> Result<(), String> {
     ) else {
         return Ok(());
     };
-    // A disk may get another of its names.
     let place = |volume: &Volume| {
-        let disk = site.paths.at(volume.backing.path());
-        format!(
-            "{} in {}, as {} on {}",
-            volume.resource,
-            disk.canonicalize().unwrap_or(disk).display(),
-            volume.device.display(),
-            volume.mount_point.display()
-        )
+        let (device, point) = (volume.device.display(), volume.mount_point.display());
+        format!("{}, as {device} on {point}", volume.resource)
     };
     let (old, new) = (place(&old), place(new));
     if old == new || find_addition(site).is_some() {

@@ -206,6 +206,12 @@ fn backups(c: &Config) -> String {
         (Some(_), None) => "and to backup.command",
         (None, None) => "and nowhere else",
     };
+    if !backup.keep_files {
+        return format!(
+            "{when}, {}; no file stays on a node",
+            elsewhere.trim_start_matches("and ")
+        );
+    }
     format!(
         "{when}, the last {} in {}, {elsewhere}",
         backup.keep,

@@ -103,7 +103,9 @@ fn look(site: &Site) -> Seen<'static> {
         certificate: certificates::all(paths, config)
             .first()
             .map(|first| first.at),
-        backup: LastBackup::of(paths).succeeded,
+        backup: LastBackup::of(paths)
+            .succeeded
+            .filter(|_| config.backup.makes_files()),
         pair: gather::conclusive_picture(site, PATIENCE),
         claims: answer(&claims, until).unwrap_or_default(),
         drbd: answer(&drbd, until)

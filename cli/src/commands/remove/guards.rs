@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::thread;
 
-use two_node_ha_datastore::directories;
+use two_node_ha_command::Runner as _;
+use two_node_ha_datastore::{PATIENCE, directories};
 use two_node_ha_drbd::{Resource, query};
 use two_node_ha_host::store::{hold, journal_or_new};
 use two_node_ha_planner::State;
@@ -201,7 +202,7 @@ pub(super) fn require_peer_out(
 
 fn drbd_listens(site: &Site) -> bool {
     let port = SocketAddr::new(site.peer.drbd_address, site.config.drbd.port);
-    site.runner.connect(None, port).is_ok()
+    site.runner.connect(None, port, PATIENCE).is_ok()
 }
 
 /// Fails unless the newest data is in the snap's own directories, so that the volume can go.

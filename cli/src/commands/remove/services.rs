@@ -48,6 +48,9 @@ impl Services<'_> {
         {
             errln!("warning: {error}. A reboot removes that rule");
         }
+        if let Err(error) = self.site.encryption().end() {
+            errln!("warning: {error}. A reboot removes the keys and policies for DRBD's ports");
+        }
         // The agent isolates a DRBD that is down with the only current copy.
         for config in self.site.config.per_volume() {
             let peer = SocketAddr::new(self.site.peer.drbd_address, config.drbd.port);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_config::VolumeKind;
+use two_node_ha_host::encryption::{Stage, read_stage};
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::snap::membership::{self, JoinSettings};
 use two_node_ha_planner::printable::printable;
@@ -123,6 +124,11 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     if steps.is_empty() {
         outln!("there is nothing to replace: {name} is set up, and has a copy of the volume");
         return Ok(());
+    }
+    if site.config.drbd.encrypt && read_stage(&site.paths) != Stage::Clear {
+        nodes
+            .probe_links(&site.config)
+            .map_err(|why| format!("nothing was done: {why}"))?;
     }
     if !there.member {
         joining::check_cluster(site, &here, args.join_config.is_some())
@@ -311,6 +317,8 @@ impl Work<'_> {
             }
             Step::Start => {
                 nodes.exchange_keys()?;
+                // The new machine takes no clear text either, before Pacemaker starts DRBD there.
+                nodes.with_encryption(|pair| pair.exchange())?;
                 let cluster = !picture_of(site)
                     .cluster
                     .map_err(|why| why.to_string())?

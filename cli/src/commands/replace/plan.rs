@@ -1,13 +1,13 @@
 //! The plan of `replace`, from the state of both machines. Nothing is recorded: after an interruption the next plan has
 //! the steps that are left.
 
-use two_node_ha_config::{Backing, Config, PATH};
+use two_node_ha_config::{Config, PATH};
 use two_node_ha_host::snap::installed::minor;
 use two_node_ha_host::snap::membership;
 
 use crate::commands::joining::versions_fit;
 use crate::doctor::{DATASTORE, Lack, SNAP};
-use crate::tasks::{BackingDevice, Cluster, Configuration, Content, NodeState, Overwrite};
+use crate::tasks::{Cluster, Configuration, NodeState, Overwrite, find_obstacle};
 
 /// A step on the way to two nodes. "There" is the machine that becomes the spare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -233,41 +233,21 @@ fn disk_obstacle(
     is_ours: bool,
     overwrite: bool,
 ) -> Option<String> {
-    let (name, path) = (&seen.there.node, config.volume.backing.path().display());
-    let size = match (&seen.there.backing, &config.volume.backing) {
-        (Some(backing), _) => backing.size,
-        (None, Backing::Device(_)) => return Some(format!("{name}: there is no {path}")),
-        (None, Backing::File { size, .. }) if seen.there.free < *size => {
-            return Some(format!(
-                "{name}: {path} takes {} MiB; make room",
-                size >> 20
-            ));
-        }
-        (None, Backing::File { size, .. }) => *size,
-    };
-    // DRBD's metadata: a bit for each 4 KiB, and 36 KiB.
-    let needed = seen.volume + seen.volume / 32_768 + (36 << 10);
-    if size < needed {
-        return Some(format!(
-            "{name}: {path} has {size} bytes, and {} needs {needed}: use a larger disk, or raise {}.size",
-            config.volume.kind(),
-            config.volume.kind().table()
-        ));
-    }
-    let what = held(seen.there.backing.as_ref()?, is_ours).filter(|_| !overwrite)?;
-    Some(format!(
-        "{name}: {path} holds {what}, which would be lost. If it is not needed: --overwrite {name}:{path}"
-    ))
-}
-
-/// The data on a backing device that is not the pair's own copy.
-fn held(backing: &BackingDevice, is_ours: bool) -> Option<&str> {
-    match (&backing.drbd, &backing.content) {
-        (Some(copy), _) if is_ours || copy.just_created => None,
-        (Some(_), _) => Some("a copy of a DRBD volume"),
-        (None, Content::Data(what) | Content::FileSystem(what)) => Some(what),
-        (None, Content::Zero | Content::Blank) => None,
-    }
+    let NodeState {
+        node,
+        backing,
+        free,
+        ..
+    } = seen.there;
+    let why = find_obstacle(
+        node,
+        &config.volume,
+        (backing.as_ref(), *free),
+        seen.volume,
+        is_ours,
+        overwrite,
+    )?;
+    Some(format!("{node}: {why}"))
 }
 
 #[cfg(test)]
@@ -278,6 +258,7 @@ mod tests {
     use super::Step::{Copy, Files, Join, Key, Leave, Start, Volume};
     use super::*;
     use crate::tasks::fresh;
+    use crate::tasks::{BackingDevice, Content};
 
     const EMPTY: Step = Volume { overwrite: false };
 

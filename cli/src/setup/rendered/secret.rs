@@ -7,6 +7,7 @@ use std::path::Path;
 
 use two_node_ha_config::Config;
 use two_node_ha_disk::atomic;
+use two_node_ha_host::random;
 use two_node_ha_node::Paths;
 
 /// The file that `init` makes, unless the configuration names another.
@@ -88,17 +89,10 @@ fn fits(secret: &str) -> Result<(), String> {
 
 /// Makes a secret of 240 random bits from the kernel.
 pub fn make() -> io::Result<String> {
-    Ok(random::<30>()?
+    Ok(random::draw::<30>()?
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect())
-}
-
-/// Random bytes from the kernel, for a key.
-pub fn random<const N: usize>() -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    File::open("/dev/random")?.read_exact(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// Writes the secret into its file, which only root can read from its creation on.

@@ -1,5 +1,4 @@
 use std::cell::Cell;
-use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
@@ -85,10 +84,6 @@ impl Outside for Machine {
 
     fn read_datastore(&self, _: &Paths, _: &Config, _: &Node) -> Result<(), String> {
         panic!("the datastore is not read")
-    }
-
-    fn connect(&self, _: Option<IpAddr>, _: SocketAddr) -> io::Result<()> {
-        panic!("nothing is probed")
     }
 }
 

@@ -60,9 +60,31 @@ fn missing(name: &str) -> ConfigFile {
 }
 
 #[test]
-fn a_valid_file_is_taken_and_with_etcd_the_accepted_one_is_not_even_read() {
-    let named = format!("{GOOD}[k8s]\ndatastore = \"etcd\"\n");
-    choose(&etc(&named), || panic!("it was read"), HERE).unwrap();
+fn a_node_keeps_its_disks_until_it_has_accepted_others() {
+    let named = format!(
+        "{GOOD}[k8s]\ndatastore = \"etcd\"\n[storage]\nbacking_device = \"/dev/drbd1-backstore\"\n"
+    )
+    .replace("/dev/drbd1", "/dev/vg/1");
+    for (old, words) in [
+        (
+            "/opt/drbd0-",
+            "the volume from /opt/drbd0-backstore to /opt/new-backstore",
+        ),
+        ("vg/1-", "the storage from"),
+    ] {
+        let moved = named.replace(old, &old.replace("drbd0", "new").replace('1', "new"));
+        let chosen = choose(&etc(&moved), || accepted(&named), HERE).unwrap();
+        assert_eq!(chosen.bytes, named.as_bytes());
+        let warning = chosen.fallback.unwrap().warning();
+        assert!(
+            warning.contains(words) && warning.contains("two-node-ha apply"),
+            "{warning}"
+        );
+    }
+}
+
+#[test]
+fn a_valid_file_is_taken() {
     let chosen = choose(&etc(GOOD), || accepted(GOOD), HERE).unwrap();
     assert_eq!(chosen.config.this_node().unwrap().name, "haone");
     assert_eq!(chosen.bytes, GOOD.as_bytes());

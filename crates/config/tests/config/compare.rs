@@ -88,7 +88,7 @@ fn a_difference_is_reported_with_both_values_and_whether_it_matters() {
             "node.hatwo.hostname",
             true,
         ),
-        ("/opt/drbd0", "/srv/drbd0", "volume.backing_file", true),
+        ("/opt/drbd0", "/srv/drbd0", "volume.backing_file", false),
         (
             "[volume]",
             "[volume]\nmount_point = \"/mnt/x\"",

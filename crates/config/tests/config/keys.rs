@@ -141,7 +141,7 @@ fn other(key: &Key) -> String {
                 most.min(4).to_string()
             }
         }
-        Kind::Boolean => (key.default == Some("false")).to_string(),
+        Kind::Boolean => (key.default != Some("true")).to_string(),
     }
 }
 

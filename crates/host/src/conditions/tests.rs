@@ -28,13 +28,19 @@ fn found(paths: &Paths) -> Vec<Condition> {
 fn each_mark_of_an_unfinished_command_is_a_condition() {
     let (_root, paths) = node();
     assert_eq!(found(&paths), []);
-    for mark in [paths.restoring(), paths.rotating(), paths.readdressing()] {
+    for mark in [
+        paths.restoring(),
+        paths.rotating(),
+        paths.readdressing(),
+        paths.former_config(),
+    ] {
         put(&mark, "");
     }
     let all = found(&paths);
     assert_eq!(expect_raised("restoring", &all).to_string(), hold::WARNING);
     expect_raised("rotating", &all);
     expect_raised("readdressing", &all);
+    expect_raised("relocating", &all);
 }
 
 #[test]

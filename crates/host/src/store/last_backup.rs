@@ -43,7 +43,9 @@ pub fn summarize(paths: &Paths, config: &Config, has_volume: bool) -> Option<Las
         LastBackup::default()
     };
     Some(LastBackups {
-        file: LastBackup::of(paths).succeeded,
+        file: LastBackup::of(paths)
+            .succeeded
+            .filter(|_| config.backup.makes_files()),
         repository: sent.succeeded,
         verified: sent.verified,
     })

@@ -147,6 +147,58 @@ fn the_orders_have_their_form() {
 }
 
 #[test]
+fn the_messages_about_the_encryption_have_their_form() {
+    use two_node_ha_planner::encryption::{Answer, Key, Link, Offer, Request, Stage};
+    let link = Link {
+        own: [192, 0, 2, 1].into(),
+        peer: [192, 0, 2, 2].into(),
+    };
+    let (key, port) = (
+        |spi| Key {
+            spi,
+            material: [7; 20],
+        },
+        225,
+    );
+    let offer = Offer {
+        link,
+        is_wanted: true,
+        stage: Stage::Sending,
+        receives: vec![300],
+        next: Some(key(301)),
+        retired: vec![302],
+    };
+    let requests = [
+        Request::Meet(Some(offer.clone())),
+        Request::PrepareProbe {
+            link,
+            port,
+            inbound: key(303),
+            outbound: key(304),
+        },
+        Request::Knock {
+            link,
+            port,
+            millis: 200,
+        },
+        Request::AskArrival(303),
+    ]
+    .map(|request| peer::Request::Order {
+        version: 1,
+        order: peer::Order::Encryption(request),
+    });
+    let responses = [Answer::Offer(offer), Answer::Done, Answer::Whether(true)]
+        .map(|answer| peer::Response::Encryption { answer });
+    here().assert_current(
+        peer::VERSION,
+        "peer-encryption.jsonl",
+        &(lines(&requests) + &lines(&responses)),
+    );
+    assert_eq!(read::<peer::Request>(&lines(&requests)), requests);
+    assert_eq!(read::<peer::Response>(&lines(&responses)), responses);
+}
+
+#[test]
 fn the_messages_of_a_node_that_returns_have_their_form() {
     use two_node_ha_planner::returning::Stage::{Datastore, Fencing, Pods};
     let order = peer::Order::AwaitTakeover;

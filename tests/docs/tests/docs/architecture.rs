@@ -122,7 +122,7 @@ fn every_invariant_has_its_tests_and_each_of_them_exists() {
         .collect();
     let rows = table("Invariants");
     let names: Vec<&str> = rows.iter().map(|row| row[0].as_str()).collect();
-    let all: Vec<String> = (1..=17).map(|number| format!("I{number}")).collect();
+    let all: Vec<String> = (1..=18).map(|number| format!("I{number}")).collect();
     assert_eq!(names, all);
     for row in &rows {
         assert!(read(PAGE).contains(&format!("\n- **{}** ", row[0])));

@@ -190,7 +190,7 @@ fn time_status(lab: &Lab, node: Node) -> Result<f64> {
 }
 
 /// Returns the seconds of [`FIGURES`].
-fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<Vec<f64>> {
+pub(super) fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<Vec<f64>> {
     let (lab, survivor) = (&stage.lab, struck.peer());
     let (supervisor, status) = (lab.status()?.supervisor, time_status(lab, survivor)?);
     let writer = Writer::patient(

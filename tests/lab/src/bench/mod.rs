@@ -7,6 +7,7 @@
 mod clients;
 mod comparison;
 mod datastores;
+mod encryption;
 mod handlers;
 mod images;
 mod interruptions;
@@ -48,7 +49,7 @@ pub struct Order {
     /// Only this one in `datastores` [default: both]
     #[arg(long, value_enum, value_name = "DATASTORE")]
     only: Vec<Datastore>,
-    /// Repetitions of each measurement [default: 5 in `clients` and `interruptions`, 3 in `images` and `storage`, 10 in `workloads`]
+    /// Repetitions of each measurement [default: 5 in `clients` and `interruptions`, 3 in `encryption`, `images` and `storage`, 10 in `workloads`]
     #[arg(long, value_name = "N")]
     runs: Option<u32>,
     /// In `clients`: only these faults [default: all]
@@ -69,6 +70,8 @@ pub struct Order {
 enum What {
     /// What clients see with a witness and the storage, beside the last release; only by itself
     Clients,
+    /// Commits, a resync and a takeover with an encrypted replication, beside clear text; only by itself
+    Encryption,
     /// The transfer of an image of 500 MB, beside `ctr images export | ssh ctr images import`; only by itself
     Images,
     /// fence-peer and unfence-peer
@@ -132,12 +135,18 @@ impl Order {
         self.what.contains(&What::Clients)
     }
 
+    /// Whether the order needs a lab with a witness, on new machines.
+    #[must_use]
+    pub fn needs_witness(&self) -> bool {
+        self.asks_clients() || self.what.contains(&What::Encryption)
+    }
+
     /// Whether the order needs a lab with the storage.
     #[must_use]
     pub fn needs_storage(&self) -> bool {
         self.what.contains(&What::Storage)
             || self.what.contains(&What::Images)
-            || self.asks_clients()
+            || self.needs_witness()
     }
 
     /// Whether the order needs a lab with workloads.
@@ -156,7 +165,7 @@ impl Order {
                         .iter()
                         .all(|case| *case == Case::Move && self.compares_releases())
                     && self.size.is_empty()),
-            "`interruptions`, `clients`, `images` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
+            "`interruptions`, `clients`, `encryption`, `images` and `storage` are measured by themselves, without --size; only the first takes `--case move`"
         );
         ensure!(
             self.asks_clients() || self.fault.is_empty() && !self.keep,
@@ -206,6 +215,9 @@ pub fn run(places: &Places, mut plan: up::Plan, order: &Order) -> Result<()> {
     order.check()?;
     if order.asks_clients() {
         return clients::run(places, &plan, order);
+    }
+    if order.what.contains(&What::Encryption) {
+        return encryption::run(places, &plan, order.runs.unwrap_or(3));
     }
     if order.what.contains(&What::Images) {
         return images::run(places, &plan, order.runs.unwrap_or(3));

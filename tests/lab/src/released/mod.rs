@@ -17,7 +17,7 @@ use crate::release::Release;
 use crate::scenario::upgraded::carry;
 use crate::scenario::{Length, SETTLE, Stage, copies_are_verified, in_sync};
 use crate::snap::Setup;
-use crate::{artefacts, both, form, progress, up};
+use crate::{artefacts, both, encryption, form, progress, up};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::fs;
 use std::path::Path;
@@ -123,9 +123,17 @@ pub fn one_at_a_time(
 pub fn finish_upgrade(lab: &Lab) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     let before = database(lab, voter)?;
+    // 3: what would interrupt the datastore is left.
+    let apply = |node| lab.sh(node, "two-node-ha apply --yes || test $? -eq 3", SETTLE);
+    if !encryption::is_on(lab, voter)? {
+        encryption::expect_refusal_behind_firewall(lab, || apply(voter))?;
+    }
     for node in NODES {
-        // 3: what would interrupt the datastore is left.
-        lab.sh(node, "two-node-ha apply --yes || test $? -eq 3", SETTLE)?;
+        eprint!("{}", encryption::without_reconnection(lab, || apply(node))?);
+        ensure!(
+            encryption::is_on(lab, node.peer())?,
+            "the replication is not encrypted"
+        );
     }
     let wait = "crm_resource --wait && crm_mon -1 | grep 'ocf:two-node-ha:volume.*Started'";
     lab.sh(voter, wait, SETTLE)?;
@@ -162,14 +170,17 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
     );
     writer.wait_count(20, STEP)?;
     with_rows(lab, || {
-        one_at_a_time(lab, &writer, |node| apt::upgrade(lab, node, repository))?;
+        print_longest_wait(lab, "the packages", || {
+            one_at_a_time(lab, &writer, |node| apt::upgrade(lab, node, repository))
+        })?;
         progress::step("a planned move by today's version", || {
             let line = ["two-node-ha", "move", Node::Two.name()];
             lab.run(Node::One, &line, SETTLE)?;
             agent::wait_for(lab, Node::Two, "the voter", SETTLE, Status::is_voter)?;
             agent::spare(lab, Node::One, SETTLE)
         })?;
-        progress::step("apply and init", || finish_upgrade(lab))
+        crate::application::settle(lab)?;
+        print_longest_wait(lab, "apply and init", || finish_upgrade(lab))
     })?;
     progress::step("a reboot of each node", || reboot_both(lab))?;
     writer.wait_after(SystemTime::now(), STEP)?;
@@ -189,6 +200,23 @@ fn upgrade(lab: &Lab, repository: &Path) -> Result<()> {
         "acknowledged {}, lost 0, at most {} without a write (planned moves among it)",
         acks.len(),
         progress::seconds(gap.unwrap_or_default())
+    );
+    Ok(())
+}
+
+/// Does the work, and prints for how long a client of the voter has waited at most.
+fn print_longest_wait(lab: &Lab, what: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+    let writer = Writer::faithful(
+        lab.status()?.supervisor,
+        &what.replace(' ', "-"),
+        agent::voter(lab, SETTLE)?,
+    );
+    writer.wait_count(10, STEP)?;
+    progress::step(what, work)?;
+    writer.wait_after(SystemTime::now(), STEP)?;
+    println!(
+        "{what}: at most {} without a write",
+        progress::seconds(writer.find_longest_gap())
     );
     Ok(())
 }

@@ -16,7 +16,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 const TO_SCSI: &str = r#"sh /run/disk slot; sh /run/disk make A111 /dev/lodrbd; sh /run/disk plug A111
-    sed -i 's|^backing_.*|backing_device = "/dev/slot"|; /^size = /d' /etc/two-node-ha.toml
+    sed -i 's|^backing_.*|backing_device = "/dev/slot"|; /^size = /d' /etc/two-node-ha.toml /var/lib/two-node-ha/accepted.toml
     two-node-ha render drbd >/etc/drbd.d/r0.res
     systemctl daemon-reload
     systemctl restart two-node-ha-k8s"#;

@@ -8,18 +8,17 @@ use anyhow::{Context, Result, ensure};
 use std::time::{SystemTime, UNIX_EPOCH};
 use two_node_ha_drbd::Decision;
 
-/// The node's kernel drops all packets to and from DRBD's port, like a pulled cable. (Its nf_tables has no table for
-/// IP.)
-pub const CUT: &str = "tc qdisc add dev vec0 clsact
-    for way in ingress egress; do
+/// The node's kernel drops all packets to and from DRBD's port in silence, like a pulled cable: it asks for a key that nobody
+/// has. No filter outside it sees the port of an encrypted packet, and its nf_tables has no table for IP.
+pub const CUT: &str = "for way in in out; do
         for port in sport dport; do
-            tc filter add dev vec0 $way protocol ip u32 match ip protocol 6 0xff \
-                match ip $port 7788 0xffff action drop
+            ip xfrm policy add src 0.0.0.0/0 dst 0.0.0.0/0 proto tcp $port 7788 dir $way priority 1 tmpl proto esp reqid 1
         done
     done";
 
 /// Ends [`CUT`].
-pub const HEAL: &str = "tc qdisc del dev vec0 clsact";
+pub const HEAL: &str =
+    "ip xfrm policy list priority 1 | grep -q . && ip xfrm policy deleteall priority 1";
 
 /// Cuts DRBD's link.
 pub fn cut(lab: &Lab, node: Node) -> Result<()> {

@@ -122,8 +122,10 @@ impl Spare<'_> {
 
     fn configure(&self, device: &str) -> Result<()> {
         let edit = format!("s|^backing_.*|backing_device = \"{device}\"|; /^size = /d");
-        self.sh(&format!("sed -i '{edit}' /etc/two-node-ha.toml"))
-            .map(drop)
+        self.sh(&format!(
+            "sed -i '{edit}' /etc/two-node-ha.toml /var/lib/two-node-ha/accepted.toml"
+        ))
+        .map(drop)
     }
 
     fn make(&self, method: &str) -> Result<()> {

@@ -69,6 +69,7 @@ mod nothing_left;
 mod notified;
 mod older_etcd;
 pub mod orderly_end;
+mod overheard;
 mod partition;
 mod paused_agent;
 mod pod_on_volume;
@@ -110,6 +111,7 @@ mod storage_claims;
 mod storage_exact;
 mod storage_images;
 mod storage_import;
+mod storage_luks;
 mod storage_moves;
 mod storage_pods;
 mod storage_repair;
@@ -182,7 +184,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 202] = [
+pub static SCENARIOS: [Scenario; 206] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -330,6 +332,9 @@ pub static SCENARIOS: [Scenario; 202] = [
     replaced::DISK,
     readdressed::SCENARIO,
     rotated::SCENARIO,
+    overheard::IPV6,
+    overheard::BOOTS,
+    overheard::WIRETAP,
     notified::SCENARIO,
     joined_anew::SCENARIO,
     boot_delay::SCENARIO,
@@ -386,6 +391,8 @@ pub static SCENARIOS: [Scenario; 202] = [
     stranger::SCENARIO,
     // Late, because it leaves a Corosync without real-time priority.
     real_time::SCENARIO,
+    // Late, because it leaves other disks.
+    storage_luks::SCENARIO,
     // Late, because it leaves other machines.
     readme::SCENARIO,
     nothing_left::SCENARIO,

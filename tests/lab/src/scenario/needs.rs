@@ -32,7 +32,13 @@ impl Scenario {
         if snap.network && WITHOUT_NETWORK.contains(&self.name) {
             return Some("it is written for a lab without a pod network".to_owned());
         }
-        if self.name == super::storage_images::REGISTRY.name && !snap.witness {
+        if [
+            super::storage_images::REGISTRY.name,
+            super::storage_luks::SCENARIO.name,
+        ]
+        .contains(&self.name)
+            && !snap.witness
+        {
             return Some("it needs --witness, for the third machine".to_owned());
         }
         if self.name.starts_with("storage-") {
@@ -181,7 +187,10 @@ const NEED_WITNESS: [&str; 27] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 28] = [
+const ALSO_WITH_WITNESS: [&str; 31] = [
+    super::overheard::WIRETAP.name,
+    super::overheard::IPV6.name,
+    super::overheard::BOOTS.name,
     super::view::NO_PROGRAMS.name,
     super::view::LOST_SOURCES.name,
     super::voter_stays::LOSSY_CABLE.name,

@@ -34,7 +34,7 @@ ExecStart=sh -ec 'modprobe -a loop dm-delay; loop=$$(losetup --find --show --dir
 WantedBy=multi-user.target
 END
     systemctl stop 'two-node-ha-loop@*'
-    sed -i 's|^backing_.*|backing_device = "/dev/loop7"|; /^size = /d' /etc/two-node-ha.toml
+    sed -i 's|^backing_.*|backing_device = "/dev/loop7"|; /^size = /d' /etc/two-node-ha.toml /var/lib/two-node-ha/accepted.toml
     systemctl enable --now lab-slot
     two-node-ha render drbd >/etc/drbd.d/r0.res
     systemctl daemon-reload

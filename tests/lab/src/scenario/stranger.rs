@@ -5,7 +5,7 @@ mod greeting;
 
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare};
 use crate::client::Lab;
-use crate::cluster::Node;
+use crate::cluster::{HOST_BYTE, LINKS, Node};
 use crate::demo::writer::Writer;
 use crate::wait::{self, Seen};
 use crate::{agent, drbd, progress};
@@ -15,7 +15,7 @@ use two_node_ha_drbd::ConnectionState;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "stranger",
-    proves: "whoever speaks DRBD to a node whose peer is off, without the secret, is refused",
+    proves: "whoever speaks DRBD to a node whose peer is off is not heard without ESP, and refused without the secret",
     run,
 };
 
@@ -54,11 +54,24 @@ fn both_ways(lab: &Lab, supervisor: u32, voter: Node) -> Result<()> {
             greet(supervisor, voter)
         })
     };
+    let unheard = greeted("which takes only ESP");
+    ensure!(
+        unheard
+            .as_ref()
+            .is_err_and(|error| format!("{error:#}").contains("timed out")),
+        "he was {unheard:?}"
+    );
+    let admit = format!(
+        "ip xfrm policy add src {}.{HOST_BYTE} dir in priority 1",
+        LINKS[0]
+    );
+    lab.sh(voter, &admit, COMMAND)?;
     let refused = greeted("which has a secret")?;
     // Without the secret the stranger is accepted, which proves that the secret caused the refusal.
     let forgotten = lab.sh(voter, FORGET, COMMAND);
     let taken = forgotten.and_then(|_| greeted("which has none for now"));
     lab.sh(voter, REMEMBER, COMMAND)?;
+    lab.sh(voter, "ip xfrm policy deleteall priority 1", COMMAND)?;
     ensure!(
         refused == Answer::Refused,
         "with the secret he was {refused:?}"

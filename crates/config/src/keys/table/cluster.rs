@@ -160,6 +160,17 @@ pub(super) const KEYS: &[Key] = &[
         .default("7788")
         .script("address …:7788"),
     key(
+        "drbd.encrypt",
+        Boolean,
+        "Whether the replication of both volumes is encrypted and authenticated, by the kernel's \
+         IPsec. Firewalls between the nodes have to let ESP pass, which is IP protocol 50.",
+    )
+    .more(
+        "Set it to false only if a tunnel of your own protects DRBD's addresses. A change needs \
+         `two-node-ha apply` on both nodes, and interrupts nothing. See two-node-ha(8), section ENCRYPTION.",
+    )
+    .default("true"),
+    key(
         "drbd.after_sb_0pri",
         Choice(&["disconnect", "discard-zero-changes"]),
         "What DRBD does after a split brain if neither node is primary: `disconnect` waits for a \

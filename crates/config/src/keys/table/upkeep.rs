@@ -35,16 +35,23 @@ pub(super) const KEYS: &[Key] = &[
     )
     .default("7"),
     key(
+        "backup.keep_files",
+        Boolean,
+        "Whether each node keeps its backups in backup.directory, where they are not encrypted.",
+    )
+    .more("Default: true without backup.repository, false with it.")
+    .optional("true"),
+    key(
         "backup.command",
         Text,
         "A shell command that copies each new backup elsewhere. The command gets the file on its standard \
          input, and its name in `$BACKUP_NAME`.",
     )
     .more(
-        "It runs as root, and has to exit with 0. For example, `rclone rcat remote:k8s/$BACKUP_NAME`, \
-         or `ssh vault \"cat >$BACKUP_NAME\"`. Nothing is deleted at the other end.",
+        "It runs as root, and has to exit with 0. The file has every Secret and is not encrypted, so begin with a program \
+         that encrypts, such as age(1) with a file of public keys. Nothing is deleted at the other end.",
     )
-    .optional("'rclone rcat remote:k8s/$BACKUP_NAME'"),
+    .optional("'age -R /etc/two-node-ha.age | rclone rcat remote:k8s/$BACKUP_NAME.age'"),
     key("backup.repository", Text, "A repository of restic, to which the voter sends the datastore and the data of all \
      PersistentVolumeClaims on the storage.")
     .more("It is a directory that both nodes mount, `sftp:USER@HOST:/PATH`, with a port `sftp://USER@HOST:2222//PATH`, \

@@ -5,8 +5,7 @@ use super::Fault;
 use crate::cluster::{NODES, Node};
 use anyhow::Result;
 
-/// Port of DRBD's link, and of Corosync's.
-const DRBD: &str = "7788";
+/// Port of Corosync's link.
 const COROSYNC: &str = "5405";
 
 pub const PARTITION: Fault = Fault {
@@ -60,9 +59,12 @@ pub const DRBD_ALONE: Fault = Fault {
     name: "drbd-link",
     does: "DRBD's packets alone are dropped for a while",
     strike: |scene| {
-        // A connection has the port on one side only.
-        let ports = format!("match ip dport {DRBD} 0xffff;match ip sport {DRBD} 0xffff");
-        dropped(scene, &NODES, "what comes to DRBD", &ports)
+        dropped(
+            scene,
+            &NODES,
+            "what comes to DRBD",
+            "match ip protocol 50 0xff",
+        )
     },
 };
 
@@ -109,17 +111,15 @@ fn healed(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Drops the peer's packets on these nodes for a while: all packets, or those that fit one of the matches.
+/// Drops the peer's packets on these nodes for a while: all packets, or those that fit the matches.
 fn dropped(scene: &mut Scene, nodes: &[Node], what: &str, matches: &str) -> Result<()> {
     for node in nodes {
         scene.say(format!("{node} drops {what}"));
         let from = format!("match ip src {}/32", node.peer().address());
-        let mut script = "tc qdisc replace dev vec0 clsact\n".to_owned();
-        for port in matches.split(';') {
-            script += &format!(
-                "tc filter add dev vec0 ingress protocol ip u32 {from} {port} action drop\n"
-            );
-        }
+        let script = format!(
+            "tc qdisc replace dev vec0 clsact
+            tc filter add dev vec0 ingress protocol ip u32 {from} {matches} action drop"
+        );
         scene.sh(*node, &script)?;
     }
     scene.pause(1.0, 60.0);
