@@ -19,8 +19,16 @@ pub struct Keys {
     asked: Option<Duration>,
     apart_since: Option<Duration>,
     may_probe: bool,
-    /// The step that fails, why, and since when.
-    failure: Option<(Step, String, Duration)>,
+    failure: Option<Failure>,
+}
+
+#[derive(Debug)]
+struct Failure {
+    step: Step,
+    why: String,
+    /// Of the first and the last try.
+    first: Duration,
+    last: Duration,
 }
 
 fn reach<'a>(cx: &Context<'a>) -> Encryption<'a> {
@@ -94,7 +102,7 @@ impl Keeper for Keys {
         let is_apart = cx.board.is_drbd_apart.load(Ordering::SeqCst);
         self.apart_since = is_apart.then(|| self.apart_since.unwrap_or(cx.now));
         if !is_apart {
-            self.failure.take_if(|(step, ..)| *step == Step::Probe);
+            self.failure.take_if(|failure| failure.step == Step::Probe);
         }
         let measure = |since: Duration| cx.now.saturating_sub(since);
         let view = View {
@@ -106,7 +114,12 @@ impl Keeper for Keys {
             apart_for: self.apart_since.map(measure),
             asked_ago: self.asked.map(measure),
             may_probe: self.may_probe,
-            failure: (self.failure.as_ref()).map(|(_, why, since)| (why.clone(), measure(*since))),
+            failure: (self.failure.as_ref()).map(|failure| {
+                (
+                    failure.why.clone(),
+                    failure.last.saturating_sub(failure.first),
+                )
+            }),
         };
         cx.board.health().encryption = view.find_conditions();
         Ok(view)
@@ -119,19 +132,24 @@ impl Keeper for Keys {
         match &result {
             // Keys that agree say nothing about a firewall.
             Ok(()) if *step != Step::Probe => {
-                _ = self.failure.take_if(|(failed, ..)| *failed != Step::Probe)
+                self.failure.take_if(|failure| failure.step != Step::Probe);
             }
             // A silent peer has a condition of its own.
             Ok(()) | Err(pair::Error::Silent(_)) => self.failure = None,
             Err(error) => {
                 // A probe follows a minute without a connection, which is long enough.
-                let first = if *step == Step::Probe {
-                    self.apart_since
-                } else {
-                    None
-                };
-                let since = self.failure.take().map(|(.., since)| since).or(first);
-                self.failure = Some((*step, error.to_string(), since.unwrap_or(cx.now)));
+                let apart_since = self.apart_since.filter(|_| *step == Step::Probe);
+                let first = self
+                    .failure
+                    .take()
+                    .map(|failure| failure.first)
+                    .or(apart_since);
+                self.failure = Some(Failure {
+                    step: *step,
+                    why: error.to_string(),
+                    first: first.unwrap_or(cx.now),
+                    last: cx.now,
+                });
             }
         }
         result.map_err(Error::local)

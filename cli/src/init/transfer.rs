@@ -261,6 +261,7 @@ mod tests {
                     return Ok(Answer::Replication {
                         connected: both_up,
                         equal: both_up && one == two && one.is_some_and(|one| one.up_to_date),
+                        lacks_disk: false,
                         done: None,
                         summary: String::new(),
                     });

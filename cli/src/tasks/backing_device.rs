@@ -2,14 +2,15 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt as _, FileTypeExt as _};
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
 
-use rustix::fs::{SeekFrom, seek};
+use rustix::fs::{SeekFrom, major, minor, seek};
 use serde::{Deserialize, Serialize};
 use two_node_ha_config::{Backing, Volume};
 use two_node_ha_copies::Generation;
 use two_node_ha_disk::{effects, find_data, growing};
+use two_node_ha_node::Paths;
 
 /// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
 const END: u64 = 1 << 20;
@@ -72,17 +73,90 @@ impl BackingDevice {
     }
 }
 
-/// Why a node's disk cannot take a copy of a volume of so many `bytes`. It is given as found, with the room for a new file.
-/// `is_ours` says whether DRBD's metadata on it is known to be this pair's.
+/// A node's disk that is to take a copy of a volume.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidate<'a> {
+    pub node: &'a str,
+    pub found: Option<&'a BackingDevice>,
+    /// Bytes that are free for a new file.
+    pub free: u64,
+    pub sector: Option<u64>,
+}
+
+/// What a volume asks of a disk, in bytes. 0 asks nothing.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Demands {
+    /// Of the DRBD device.
+    pub size: u64,
+    /// DRBD passes each write on as it is, and a disk with larger sectors fails it.
+    pub smallest_write: u64,
+}
+
+impl Demands {
+    /// Of a volume of that size, by this node's copy.
+    pub fn read(copy: &Path, size: u64) -> Self {
+        let mut begin = [0; 2048];
+        let _ = File::open(copy).and_then(|file| file.read_exact_at(&mut begin, 0));
+        let smallest_write = match (&begin[..4], &begin[1080..1082]) {
+            (_, [0x53, 0xEF]) => 1024 << begin[1048].min(6),
+            (b"XFSB", _) => u16::from_be_bytes([begin[102], begin[103]]).into(),
+            _ => 0,
+        };
+        Self {
+            size,
+            smallest_write,
+        }
+    }
+}
+
+/// The size of the sectors that DRBD would get. A loop device with direct I/O has those of the disk below its file.
+pub fn find_sector_size(paths: &Paths, backing: &Backing) -> Option<u64> {
+    let path = paths.at(backing.path());
+    let number = match backing {
+        Backing::Device(_) => path.metadata().ok()?.rdev(),
+        Backing::File {
+            direct_io: true, ..
+        } => path.parent()?.metadata().ok()?.dev(),
+        Backing::File { .. } => return Some(512),
+    };
+    let device = paths.at(format!("/sys/dev/block/{}:{}", major(number), minor(number)).as_ref());
+    // A partition has the queue of its disk.
+    let read = |queue| std::fs::read_to_string(device.join(queue).join("logical_block_size")).ok();
+    read("queue")
+        .or_else(|| read("../queue"))?
+        .trim()
+        .parse()
+        .ok()
+}
+
+/// Why the disk cannot take that copy. `is_ours` says whether DRBD's metadata on it is known to be this pair's.
 pub fn find_obstacle(
-    name: &str,
     volume: &Volume,
-    (found, free): (Option<&BackingDevice>, u64),
-    bytes: u64,
+    disk: Candidate<'_>,
+    demands: Demands,
     is_ours: bool,
     overwrite: bool,
 ) -> Option<String> {
+    let (
+        Candidate {
+            node: name,
+            found,
+            free,
+            sector,
+        },
+        Demands {
+            size: bytes,
+            smallest_write,
+        },
+    ) = (disk, demands);
     let path = volume.backing.path().display();
+    if let Some(sector) = sector.filter(|sector| (1..*sector).contains(&smallest_write)) {
+        return Some(format!(
+            "{path} would have sectors of {sector} bytes, and the file system of {} writes {smallest_write} at a time. Use a disk \
+             with smaller sectors; for LUKS: cryptsetup luksFormat --sector-size 512",
+            volume.kind()
+        ));
+    }
     let size = match (found, &volume.backing) {
         (Some(backing), _) => backing.size,
         (None, Backing::Device(_)) => return Some(format!("there is no {path}")),
@@ -196,6 +270,49 @@ fn kind(file: &File) -> io::Result<Content> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_disk_whose_sectors_are_larger_than_the_file_systems_writes_is_refused() {
+        let (root, volume) = (
+            tempfile::tempdir().unwrap(),
+            two_node_ha_planner::world::config().volume,
+        );
+        let (paths, copy) = (Paths::rooted(root.path().into()), root.path().join("copy"));
+        std::fs::create_dir(root.path().join("opt")).unwrap();
+        let number = root.path().metadata().unwrap().dev();
+        let queue = root.path().join(format!(
+            "sys/dev/block/{}:{}/queue",
+            major(number),
+            minor(number)
+        ));
+        std::fs::create_dir_all(&queue).unwrap();
+        std::fs::write(queue.join("logical_block_size"), "4096\n").unwrap();
+        let disk = Candidate {
+            node: "hatwo",
+            found: None,
+            free: u64::MAX,
+            sector: find_sector_size(&paths, &volume.backing),
+        };
+        let [xfs, ext4]: [&[u8]; 2] = [b"XFSB", &[0x53, 0xEF]];
+        for (marks, fits) in [
+            ([(0, xfs), (102, &[2])], false),
+            ([(0, xfs), (102, &[16])], true),
+            ([(1080, ext4), (1048, &[0])], false),
+            ([(1080, ext4), (1048, &[2])], true),
+        ] {
+            let mut begin = [0; 2048];
+            marks
+                .iter()
+                .for_each(|(at, bytes)| begin[*at..][..bytes.len()].copy_from_slice(bytes));
+            std::fs::write(&copy, begin).unwrap();
+            let why = find_obstacle(&volume, disk, Demands::read(&copy, 0), false, false);
+            assert_eq!(
+                why.is_some_and(|why| why.contains("--sector-size 512")),
+                !fits,
+                "{marks:?}"
+            );
+        }
+    }
 
     const SIZE: u64 = 64 << 20;
 

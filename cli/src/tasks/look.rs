@@ -12,6 +12,7 @@ use two_node_ha_host::snap::membership::k8s::join_options;
 use two_node_ha_host::store::hold;
 use two_node_ha_planner::observation::{Contents, Directories, LinkTarget, original_voter};
 
+use super::backing_device::find_sector_size;
 use super::local::{COROSYNC_KEY, Node};
 use super::{Cluster, NodeState, Readdressing, configuration, newcomer};
 use crate::doctor::{corosync_reloads_key, preflight};
@@ -74,6 +75,7 @@ impl Node<'_> {
                 cluster::ClusterState::Drift(_) => Cluster::Loaded,
             },
             backing: self.backing()?,
+            sector: find_sector_size(paths, &config.volume.backing),
             free: space::free_for_received_data(below)
                 .map_err(|error| format!("looking at {}: {error}", below.display()))?,
             key: fs::read(paths.at(Path::new(COROSYNC_KEY)))

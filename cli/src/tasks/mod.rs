@@ -21,7 +21,7 @@ mod state;
 mod storage;
 mod volume;
 
-pub use backing_device::{BackingDevice, Content, find_obstacle};
+pub use backing_device::{BackingDevice, Candidate, Content, Demands, find_obstacle};
 pub use growth::{Growth, Measured, Replica};
 pub use node::answer;
 pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};

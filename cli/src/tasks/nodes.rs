@@ -13,6 +13,9 @@ use super::{Answer, Cluster, NodeState, Task};
 pub const HERE: usize = 0;
 pub const THERE: usize = 1;
 
+/// The agent may take two minutes to attach a disk that has come back.
+const LOOKS_WITHOUT_DISK: u32 = 150;
+
 /// Waits for the answer to a task that has begun.
 pub type Pending<'a> = Box<dyn FnOnce() -> Result<Answer, String> + 'a>;
 
@@ -234,12 +237,13 @@ impl<'a> Nodes<'a> {
         say: &mut dyn FnMut(&str),
     ) -> Result<(), String> {
         let (mut first, mut stall) = (None, wait::Stall::default());
-        let mut last = String::new();
+        let (mut last, mut looks_without_disk) = (String::new(), 0);
         let mut printed = Printed::default();
         let over = wait::until(within.and_then(wait::deadline), self.pause, || {
             let Answer::Replication {
                 connected,
                 equal,
+                lacks_disk,
                 done,
                 summary,
             } = self.ask(which, &Task::Replication)?
@@ -250,6 +254,16 @@ impl<'a> Nodes<'a> {
                 return Ok(Some(()));
             }
             stall.check(done, Instant::now())?;
+            looks_without_disk = if lacks_disk {
+                looks_without_disk + 1
+            } else {
+                0
+            };
+            if looks_without_disk > LOOKS_WITHOUT_DISK {
+                return Err(format!(
+                    "DRBD has failed {what}, because a disk has failed ({summary}). See `two-node-ha status`"
+                ));
+            }
             last = summary;
             let words = match done {
                 Some(done) if !equal => {
@@ -296,6 +310,34 @@ fn left(done: f32, rest: f32, took: Duration) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_copy_onto_a_disk_that_has_failed_is_not_waited_for() {
+        struct Diskless(std::cell::Cell<u32>);
+        impl NodeInterface for Diskless {
+            fn ask(&self, _: &Task) -> Result<Answer, String> {
+                assert!(self.0.replace(self.0.get() + 1) < 1000, "it goes on");
+                Ok(Answer::Replication {
+                    connected: true,
+                    equal: false,
+                    lacks_disk: true,
+                    done: None,
+                    summary: String::new(),
+                })
+            }
+        }
+        let node = Diskless(0.into());
+        let nodes = Nodes {
+            pause: Duration::ZERO,
+            ..Nodes::new(["haone", "hatwo"], [&node, &node])
+        };
+        assert!(
+            nodes
+                .wait_until_equal(HERE, &mut |_| {})
+                .unwrap_err()
+                .contains("a disk has failed")
+        );
+    }
 
     #[test]
     fn the_remainder_is_shown_in_a_readable_unit() {

@@ -253,6 +253,9 @@ pub enum Answer {
         connected: bool,
         /// Whether both copies are the same.
         equal: bool,
+        /// Whether DRBD is connected, and either node has no disk.
+        #[serde(default)]
+        lacks_disk: bool,
         /// How much of a resync is done, in percent.
         done: Option<f32>,
         /// The state in words.

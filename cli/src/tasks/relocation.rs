@@ -20,7 +20,7 @@ use two_node_ha_host::store::accepted;
 use two_node_ha_host::{live, volume_size};
 use two_node_ha_node::Paths;
 
-use super::backing_device::{find_obstacle, zero_both_ends};
+use super::backing_device::{Candidate, Demands, find_obstacle, find_sector_size, zero_both_ends};
 use super::local::Node;
 use super::{BackingDevice, Configuration, Content, configuration};
 use crate::setup::rendered::secret;
@@ -266,15 +266,19 @@ impl Node<'_> {
                 .saturating_sub(taken.replace(size).unwrap_or(0)),
             None => 0,
         };
-        let needed = volume_size::device_size(paths, &volume.device).unwrap_or(0);
-        Ok(find_obstacle(
-            self.names()?.0,
-            volume,
-            (found.as_ref(), free),
-            needed,
-            false,
-            overwrite,
-        ))
+        let disk = Candidate {
+            node: self.names()?.0,
+            found: found.as_ref(),
+            free,
+            sector: find_sector_size(paths, &volume.backing),
+        };
+        let size = volume_size::device_size(paths, &volume.device).unwrap_or(0);
+        let old = accepted
+            .volumes()
+            .find(|old| old.kind() == volume.kind())
+            .unwrap_or(volume);
+        let demands = Demands::read(&paths.at(old.backing.path()), size);
+        Ok(find_obstacle(volume, disk, demands, false, overwrite))
     }
 
     pub(super) fn prepare_disks(&self, overwrite: &[PathBuf]) -> Result<(), String> {

@@ -31,6 +31,9 @@ pub struct NodeState {
     pub backing: Option<BackingDevice>,
     /// Bytes that are free for a backing file.
     pub free: u64,
+    /// The size of the sectors that DRBD has or would have on the backing file or device.
+    #[serde(default)]
+    pub sector: Option<u64>,
     /// A digest of Corosync's key.
     pub key: Option<String>,
     /// A digest of DRBD's shared secret.
@@ -146,6 +149,7 @@ pub fn fresh(node: &str, voter: bool) -> NodeState {
         cluster: Cluster::Apart,
         backing: None,
         free: 1 << 40,
+        sector: None,
         key: None,
         secret: None,
         asks: false,

@@ -97,12 +97,16 @@ impl Node<'_> {
     }
 
     pub(super) fn replication(&self) -> Result<Answer, String> {
-        let seen = live::drbd(self.runner, self.config);
+        let (seen, resource) = (live::drbd(self.runner, self.config), self.drbd()?);
+        let sides = resource.as_ref().map(drbd::lead::Sides::of);
         Ok(Answer::Replication {
             // A resync is postponed only once the peer was reached.
             connected: seen.connected || Postponed::new(&self.paths.run_of_volume()).is_under_way(),
             equal: seen.equal,
-            done: self.drbd()?.and_then(|resource| resource.resync_done()),
+            lacks_disk: sides.is_some_and(|sides| {
+                sides.is_connected && [sides.own, sides.peer].contains(&drbd::DiskState::Diskless)
+            }),
+            done: resource.and_then(|resource| resource.resync_done()),
             summary: seen.summary,
         })
     }

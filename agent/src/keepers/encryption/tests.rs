@@ -41,8 +41,11 @@ impl Peer for Other {
             paths: &self.paths,
             runner: &self.kernel,
         };
-        Ok(Response::Encryption {
-            answer: own.answer(request).unwrap(),
+        Ok(match own.answer(request) {
+            Ok(answer) => Response::Encryption { answer },
+            Err(error) => Response::Refused {
+                reason: error.to_string(),
+            },
         })
     }
 
@@ -167,4 +170,17 @@ fn a_firewall_that_comes_later_is_named_until_drbd_connects_and_a_dead_peer_is_n
         .is_drbd_apart
         .store(false, Ordering::SeqCst);
     assert!(scene.play(230).is_empty() && scene.list_conditions().is_empty());
+}
+
+#[test]
+fn a_refusal_is_a_condition_only_once_it_has_been_repeated() {
+    let mut scene = Scene::new();
+    scene.play(0);
+    scene.other.kernel.tables().refuses_states = true;
+    for second in [86_400, 86_450] {
+        scene.play(second);
+        assert_eq!(scene.list_conditions(), []);
+    }
+    scene.play(86_460);
+    expect_raised("encryption-failed", &scene.list_conditions());
 }

@@ -97,6 +97,18 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
             .and_then(|()| check_disk(volume, &disks[which], overwrite[which]))
             .map_err(|why| refused(format!("{}: {why}", nodes.names[which])))?;
     }
+    // XFS writes what the voter's disk allows, and DRBD passes that on as it is.
+    if let Some((one, other)) = disks[0]
+        .sector
+        .zip(disks[1].sector)
+        .filter(|(one, other)| one != other)
+    {
+        return Err(refused(format!(
+            "its disk has sectors of {one} bytes on {}, and of {other} on {}. Use disks with the same; for LUKS: cryptsetup \
+             luksFormat --sector-size 512",
+            nodes.names[0], nodes.names[1]
+        )));
+    }
     let [one, other] = [0, 1].map(|which| {
         let verb = match &disks[which].backing {
             _ if overwrite[which] => "OVERWRITE",

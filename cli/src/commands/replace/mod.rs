@@ -20,7 +20,7 @@ use crate::health::picture::PairStatus;
 use crate::health::picture_of;
 use crate::pair::ThisNode;
 use crate::site::{Site, VolumeSite};
-use crate::tasks::{HERE, NodeState, Nodes, Overwrite, THERE, Task};
+use crate::tasks::{Demands, HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use crate::witness;
 use plan::{Seen, Step};
 
@@ -83,7 +83,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         there: &there,
         is_online: cluster.node(name).is_some_and(|node| node.online),
         is_copied: site.agent().status()?.drbd.equal,
-        volume: volume_size(&site.volume(VolumeKind::Datastore)?)?,
+        volume: read_demands(&site.volume(VolumeKind::Datastore)?)?,
     };
     let mut steps = plan::plan(&seen, &site.config, &args.overwrite)
         .map_err(|why| format!("nothing was done:\n{why}"))?;
@@ -108,7 +108,7 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         let seen = Seen {
             there: &nodes.with_storage(|nodes| nodes.state(THERE))?,
             is_copied: false,
-            volume: volume_size(&own).unwrap_or(0),
+            volume: read_demands(&own).unwrap_or_default(),
             ..seen
         };
         plan::add_storage(&mut steps, &seen, &own.config, &args.overwrite).map_err(refused)?;
@@ -226,11 +226,15 @@ fn read_own_settings(
     }
 }
 
-fn volume_size(site: &VolumeSite) -> Result<u64, String> {
+fn read_demands(site: &VolumeSite) -> Result<Demands, String> {
     let file = format!("/sys/block/drbd{}/size", site.config.volume.minor);
     let text = std::fs::read_to_string(site.paths.at(Path::new(&file)));
     let sectors = text.ok().and_then(|text| text.trim().parse::<u64>().ok());
-    Ok(512 * sectors.ok_or_else(|| format!("cannot read the volume's size from {file}"))?)
+    let size = 512 * sectors.ok_or_else(|| format!("cannot read the volume's size from {file}"))?;
+    Ok(Demands::read(
+        &site.paths.at(site.config.volume.backing.path()),
+        size,
+    ))
 }
 
 struct Work<'a> {

@@ -7,7 +7,9 @@ use two_node_ha_host::snap::membership;
 
 use crate::commands::joining::versions_fit;
 use crate::doctor::{DATASTORE, Lack, SNAP};
-use crate::tasks::{Cluster, Configuration, NodeState, Overwrite, find_obstacle};
+use crate::tasks::{
+    Candidate, Cluster, Configuration, Demands, NodeState, Overwrite, find_obstacle,
+};
 
 /// A step on the way to two nodes. "There" is the machine that becomes the spare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,8 +45,7 @@ pub struct Seen<'a> {
     pub is_online: bool,
     /// Whether DRBD has both copies equal.
     pub is_copied: bool,
-    /// The size of the DRBD device in bytes.
-    pub volume: u64,
+    pub volume: Demands,
 }
 
 /// The steps with their texts. The error lists every obstacle with its remedy.
@@ -233,21 +234,15 @@ fn disk_obstacle(
     is_ours: bool,
     overwrite: bool,
 ) -> Option<String> {
-    let NodeState {
-        node,
-        backing,
-        free,
-        ..
-    } = seen.there;
-    let why = find_obstacle(
-        node,
-        &config.volume,
-        (backing.as_ref(), *free),
-        seen.volume,
-        is_ours,
-        overwrite,
-    )?;
-    Some(format!("{node}: {why}"))
+    let there = seen.there;
+    let disk = Candidate {
+        node: &there.node,
+        found: there.backing.as_ref(),
+        free: there.free,
+        sector: there.sector,
+    };
+    let why = find_obstacle(&config.volume, disk, seen.volume, is_ours, overwrite)?;
+    Some(format!("{}: {why}", there.node))
 }
 
 #[cfg(test)]
@@ -308,7 +303,10 @@ mod tests {
             there,
             is_online,
             is_copied,
-            volume: 1 << 30,
+            volume: Demands {
+                size: 1 << 30,
+                smallest_write: 0,
+            },
         };
         let typed = Vec::from_iter(overwrite.then(|| Overwrite {
             node: "hatwo".into(),
@@ -393,7 +391,10 @@ mod tests {
             there: &new_machine(),
             is_online: false,
             is_copied: false,
-            volume: 1 << 30,
+            volume: Demands {
+                size: 1 << 30,
+                smallest_write: 0,
+            },
         };
         let why = machine_obstacles(&seen, &config(), false).concat();
         assert!(why.contains("snapd does not answer"), "{why}");
@@ -461,7 +462,10 @@ mod tests {
                 there,
                 is_online: false,
                 is_copied: false,
-                volume: 1 << 29,
+                volume: Demands {
+                    size: 1 << 29,
+                    smallest_write: 0,
+                },
             };
             let mut steps = Vec::from([Files, Key, Start].map(|step| (step, String::new())));
             add_storage(&mut steps, &seen, &own, &[])

@@ -37,7 +37,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "changing the kernel's IPsec: {0}. It needs the modules xfrm_user, esp4 or esp6, gcm and seqiv"
+        "changing the kernel's IPsec: {0}. If that lasts, look for the modules xfrm_user, esp4 or esp6, gcm and seqiv"
     )]
     Kernel(#[from] ip::Error),
     #[error(transparent)]

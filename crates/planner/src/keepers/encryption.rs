@@ -33,7 +33,7 @@ pub struct View {
     pub asked_ago: Option<Duration>,
     /// Whether that exchange has succeeded, and no probe has followed it.
     pub may_probe: bool,
-    /// What has gone wrong other than the peer's silence, and since how long.
+    /// What has gone wrong other than the peer's silence, and the time from the first try to the last.
     pub failure: Option<(String, Duration)>,
 }
 
@@ -79,6 +79,7 @@ pub fn decide(view: &View) -> Next<Step> {
             return take(Step::Probe, "the keys agree, and DRBD is not connected");
         }
         Some(_) if is_long_apart => (Step::Exchange, "DRBD is not connected"),
+        Some(_) if view.failure.is_some() => (Step::Exchange, "the last try has failed"),
         Some(age) => {
             let until_due = view
                 .apart_for
@@ -189,6 +190,14 @@ mod tests {
         assert_eq!(
             step(|view| (view.apart_for, view.may_probe) = (Some(MINUTE), true)),
             Some(Step::Probe)
+        );
+    }
+
+    #[test]
+    fn a_failure_is_tried_again_although_drbd_is_connected() {
+        assert_eq!(
+            step(|view| view.failure = Some(("it was slow".into(), MINUTE))),
+            Some(Step::Exchange)
         );
     }
 

@@ -92,9 +92,8 @@ fn listen_to_a_life(stage: &mut Stage) -> Result<()> {
     })?;
     expect_silence(lab, tap, ("on a detour", 0), || {
         both(|node| lab.sh(node, "tc qdisc add dev vec1 root netem loss 100%", COMMAND))?;
-        NODES.into_iter().try_for_each(|node| {
-            wait_for_condition(lab, node, "link-bypassed", node.name()).map(drop)
-        })
+        // A condition of both nodes names none.
+        wait_for_condition(lab, voter, "link-bypassed", r#""node":null"#).map(drop)
     })?;
     expect_silence(lab, tap, ("after the detour", 1), || {
         both(|node| lab.sh(node, "tc qdisc del dev vec1 root", COMMAND))?;

@@ -26,19 +26,19 @@ const NODE_PACKAGES: [&str; 5] = [
 ];
 
 /// Two disks of files, made as docs/guides/encryption.md says, but with a cheap passphrase. The volume gets the first, and
-/// the storage a file on the second.
+/// the storage a file on the second. ext4 can do with large sectors, and XFS cannot.
 const ENCRYPT: &str = r#"rm -f /etc/systemd/system-generators/systemd-cryptsetup-generator
     printf recovery >/run/passphrase
     encrypt() {
         truncate --size=$2M /opt/raw-$1
-        cryptsetup luksFormat --batch-mode --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /opt/raw-$1 /run/passphrase
+        cryptsetup luksFormat --batch-mode --sector-size $3 --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /opt/raw-$1 /run/passphrase
         clevis luks bind -y -k /run/passphrase -d /opt/raw-$1 tang "{\"url\": \"http://$TANG\"}"
         echo "$1 UUID=$(cryptsetup luksUUID /opt/raw-$1) none luks,_netdev,nofail" >>/etc/crypttab
     }
     printf '%s\n' '[Service]' Type=oneshot 'ExecStartPre=modprobe loop' 'ExecStart=losetup --find --direct-io=on /opt/raw-%i' \
         '[Install]' WantedBy=multi-user.target >/etc/systemd/system/lab-disk@.service
-    encrypt volume $((VOLUME + 48))
-    encrypt files 600
+    encrypt volume $((VOLUME + 48)) 4096
+    encrypt files 600 512
     systemctl enable --now lab-disk@volume lab-disk@files clevis-luks-askpass.path remote-cryptsetup.target
     systemctl daemon-reload
     systemctl start systemd-cryptsetup@volume systemd-cryptsetup@files
@@ -99,6 +99,8 @@ fn run(stage: &mut Stage) -> Result<()> {
             COMMAND,
         )
     })?;
+    // Without AES instructions, the resync leaves a node's one processor no time for a login.
+    copies_are_trusted(lab)?;
     eprint!("{}", runbook::typed(lab, voter, apply, 4 * SETTLE)?);
     form::log_out(lab)?;
     let voter = copies_are_trusted(lab)?;
