@@ -71,7 +71,7 @@ fn run(case: &str, hostname: &str) -> Option<Run> {
     })
 }
 
-/// The normal directory, without the lines that only `TWO_NODE_HA_NODE` adds.
+/// The normal directory, without the lines and the `--node` that only `TWO_NODE_HA_NODE` adds.
 fn normal(tree: &Tree, prefix: &str) -> Vec<(String, Entry)> {
     let mut out = Vec::new();
     for (path, entry) in tree {
@@ -82,6 +82,7 @@ fn normal(tree: &Tree, prefix: &str) -> Vec<(String, Entry)> {
             Entry::Dir(_) => continue,
             Entry::File(_, content) => {
                 let lines = content.lines().filter(|l| !l.contains("TWO_NODE_HA_NODE"));
+                let lines = lines.map(|l| l.split_once(" --node=").map_or(l, |(rest, _)| rest));
                 Entry::File(0, lines.map(|line| format!("{line}\n")).collect())
             }
             Entry::Link(target) => Entry::Link(target.clone()),
