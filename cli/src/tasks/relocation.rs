@@ -101,11 +101,11 @@ fn list_moves(paths: &Paths, old: &Config, new: &Config) -> Vec<(Config, Config)
 /// only other names for the disks, or replaces disks that are gone or were never used.
 pub fn find_config_in_force(paths: &Paths, config: &Config) -> Option<Config> {
     let accepted = read_config(&paths.accepted(), config)?;
-    let has_data = |(old, _): &(Config, Config)| {
-        generation_on(&paths.at(old.volume.backing.path())).is_some_and(|copy| !copy.just_created)
-    };
+    // Also metadata that is new: DRBD may be writing the first copy there.
+    let is_in_use =
+        |(old, _): &(Config, Config)| generation_on(&paths.at(old.volume.backing.path())).is_some();
     let is_due =
-        have_moved(paths, &accepted) && list_moves(paths, &accepted, config).iter().any(has_data);
+        have_moved(paths, &accepted) && list_moves(paths, &accepted, config).iter().any(is_in_use);
     (is_due || paths.former_config().exists()).then_some(accepted)
 }
 
