@@ -97,18 +97,7 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
             .and_then(|()| check_disk(volume, &disks[which], overwrite[which]))
             .map_err(|why| refused(format!("{}: {why}", nodes.names[which])))?;
     }
-    // XFS writes what the voter's disk allows, and DRBD passes that on as it is.
-    if let Some((one, other)) = disks[0]
-        .sector
-        .zip(disks[1].sector)
-        .filter(|(one, other)| one != other)
-    {
-        return Err(refused(format!(
-            "its disk has sectors of {one} bytes on {}, and of {other} on {}. Use disks with the same; for LUKS: cryptsetup \
-             luksFormat --sector-size 512",
-            nodes.names[0], nodes.names[1]
-        )));
-    }
+    check_sectors(&disks).map_err(refused)?;
     let [one, other] = [0, 1].map(|which| {
         let verb = match &disks[which].backing {
             _ if overwrite[which] => "OVERWRITE",
@@ -233,6 +222,18 @@ fn check_disk(volume: &Volume, node: &NodeState, overwrite: bool) -> Result<(), 
     }
 }
 
+/// XFS writes what the voter's disk allows, and DRBD passes that on as it is.
+fn check_sectors([one, other]: &[NodeState; 2]) -> Result<(), String> {
+    match one.sector.zip(other.sector) {
+        Some((here, there)) if here != there => Err(format!(
+            "its disk has sectors of {here} bytes on {}, and of {there} on {}. Use disks with the same; for LUKS: cryptsetup \
+             luksFormat --sector-size 512",
+            one.node, other.node
+        )),
+        _ => Ok(()),
+    }
+}
+
 fn make_disks(nodes: &Nodes<'_>, overwrite: [bool; 2]) -> Result<[Answer; 2], String> {
     for which in (0..2).filter(|which| overwrite[*which]) {
         nodes.ask(which, &Task::Down)?;
@@ -289,6 +290,18 @@ mod tests {
             drbd: Some(drbd),
             content,
         })
+    }
+
+    #[test]
+    fn two_disks_with_different_sectors_are_refused() {
+        let check = |sectors: [u64; 2]| {
+            check_sectors(&sectors.map(|sector| NodeState {
+                sector: Some(sector),
+                ..crate::tasks::fresh("haone", true)
+            }))
+        };
+        assert_eq!(check([4096, 4096]), Ok(()));
+        assert!(check([512, 4096]).unwrap_err().contains("--sector-size"));
     }
 
     #[test]
