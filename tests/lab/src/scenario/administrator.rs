@@ -43,6 +43,9 @@ pub fn expect_refusal(lab: &Lab, node: Node, command: &str, words: &str) -> Resu
     Ok(())
 }
 
+/// For [`interrupt`]: a command prints either line while DRBD copies, depending on how far that is at its first look.
+pub const COPYING: &str = "waiting for DRBD\n% are copied";
+
 /// Starts a command, and kills it as soon as it has printed a line with these words.
 pub fn interrupt(lab: &Lab, node: Node, command: &str, words: &str) -> Result<()> {
     let script = format!(

@@ -184,7 +184,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 206] = [
+pub static SCENARIOS: [Scenario; 207] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -335,6 +335,7 @@ pub static SCENARIOS: [Scenario; 206] = [
     overheard::IPV6,
     overheard::BOOTS,
     overheard::WIRETAP,
+    overheard::REPLACEMENT,
     notified::SCENARIO,
     joined_anew::SCENARIO,
     boot_delay::SCENARIO,

@@ -187,7 +187,8 @@ const NEED_WITNESS: [&str; 27] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 31] = [
+const ALSO_WITH_WITNESS: [&str; 32] = [
+    super::overheard::REPLACEMENT.name,
     super::overheard::WIRETAP.name,
     super::overheard::IPV6.name,
     super::overheard::BOOTS.name,

@@ -15,8 +15,14 @@ use std::time::SystemTime;
 
 pub const WIRETAP: Scenario = Scenario {
     name: "wiretap",
-    proves: "no packet has a planted password or DRBD's ports: at rest, without agents, in a resync, a takeover, a boot, a detour, `rotate` and `replace`; without encryption some have",
+    proves: "no packet has a planted password or DRBD's ports: at rest, without agents, in a resync, a takeover, a boot, a detour and `rotate`",
     run: listen_to_a_life,
+};
+
+pub const REPLACEMENT: Scenario = Scenario {
+    name: "wiretap-replace",
+    proves: "the same in `replace`; without encryption some have, and a firewall keeps `apply` from switching it on",
+    run: listen_to_a_replacement,
 };
 
 pub const IPV6: Scenario = Scenario {
@@ -124,6 +130,13 @@ fn listen_to_a_life(stage: &mut Stage) -> Result<()> {
         plant_password(lab, voter.peer())?;
         switch_on(lab, voter)
     })?;
+    unfit::set_cable(lab, false)
+}
+
+fn listen_to_a_replacement(stage: &mut Stage) -> Result<()> {
+    let tap = &Wiretap::start(&stage.lab, PASSWORD)?;
+    unfit::set_cable(&stage.lab, true)?;
+    plant_password(&stage.lab, copies_are_trusted(&stage.lab)?)?;
     (replaced::MACHINE.run)(stage)?;
     let lab = &stage.lab;
     expect_silence(lab, tap, ("in `replace`", 1), || Ok(()))?;

@@ -1,6 +1,8 @@
 //! A machine or a disk is gone for good, and a new one takes its place, by the runbook's literal commands.
 
-use super::administrator::{empty_disks, expect_api, expect_refusal, interrupt, slow_down_api};
+use super::administrator::{
+    COPYING, empty_disks, expect_api, expect_refusal, interrupt, slow_down_api,
+};
 use super::{COMMAND, SETTLE, Scenario, Stage, return_as_spare, runbook};
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
@@ -71,7 +73,7 @@ fn machine(stage: &mut Stage) -> Result<()> {
         )?;
     }
     slow_down_api(lab, gone, true)?;
-    interrupt(lab, left, &replace, "waiting for DRBD")?;
+    interrupt(lab, left, &replace, COPYING)?;
     finish(lab, left, &replace, epoch)?;
     slow_down_api(lab, gone, false)?;
     if has_k8sd {

@@ -1,6 +1,6 @@
 //! Both volumes move from their files onto LUKS, which a Tang server on the witness unlocks.
 
-use super::administrator::{expect_refusal, interrupt, wait_for_condition};
+use super::administrator::{COPYING, expect_refusal, interrupt, wait_for_condition};
 use super::witness_decides::start_writer;
 use super::{COMMAND, SETTLE, Scenario, Stage, copies_are_trusted, runbook};
 use crate::application::Clerk;
@@ -90,7 +90,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         "--overwrite haone:/dev/mapper/volume",
     )?;
     let apply = "two-node-ha apply --yes --overwrite haone:/dev/mapper/volume --overwrite hatwo:/dev/mapper/volume";
-    interrupt(lab, voter, apply, "waiting for DRBD")?;
+    interrupt(lab, voter, apply, COPYING)?;
     wait_for_condition(lab, voter, "relocating", "")?;
     both(|node| {
         lab.sh(
