@@ -76,7 +76,8 @@ fn measure(stage: &mut Stage) -> Result<[f64; FIGURES.len()]> {
     let began = Instant::now();
     lab.sh(
         voter.peer(),
-        "drbdadm invalidate r1; drbdadm wait-sync r1",
+        "drbdadm invalidate r1; until grep -q SyncTarget /proc/drbd; do sleep 0.2; done
+        while grep -q Inconsistent /proc/drbd; do sleep 0.5; done",
         SETTLE,
     )?;
     let resync = began.elapsed().as_secs_f64();

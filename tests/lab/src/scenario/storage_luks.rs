@@ -33,7 +33,7 @@ const ENCRYPT: &str = r#"rm -f /etc/systemd/system-generators/systemd-cryptsetup
         truncate --size=$2M /opt/raw-$1
         cryptsetup luksFormat --batch-mode --sector-size $3 --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /opt/raw-$1 /run/passphrase
         clevis luks bind -y -k /run/passphrase -d /opt/raw-$1 tang "{\"url\": \"http://$TANG\"}"
-        echo "$1 UUID=$(cryptsetup luksUUID /opt/raw-$1) none luks,_netdev,nofail" >>/etc/crypttab
+        echo "$1 UUID=$(cryptsetup luksUUID /opt/raw-$1) none luks,_netdev,nofail,tries=0" >>/etc/crypttab
     }
     printf '%s\n' '[Service]' Type=oneshot 'ExecStartPre=modprobe loop' 'ExecStart=losetup --find --direct-io=on /opt/raw-%i' \
         '[Install]' WantedBy=multi-user.target >/etc/systemd/system/lab-disk@.service
@@ -137,7 +137,7 @@ fn run(stage: &mut Stage) -> Result<()> {
         // systemd has stopped waiting for the disks, and Pacemaker has given DRBD up.
         lab.sh(
             node,
-            "until crm_failcount --query | grep -q INFINITY; do sleep 3; done",
+            "until crm_failcount --query --resource drbd_res | grep -q value=3; do sleep 10; done",
             SETTLE,
         )?;
         wait_for_condition(
