@@ -108,7 +108,7 @@ const fn sign(
 /// Messages of Corosync 3, Pacemaker 2.1 and 3, DRBD 8.4 and 9, Linux, systemd, and k8s-dqlite 1.1 to 1.8. If a program
 /// rewords a message, the timeline silently omits that milestone. The first matching pattern wins.
 #[rustfmt::skip]
-static SIGNS: [Sign; 37] = {
+static SIGNS: [Sign; 38] = {
     use Meaning::{Begins, GivesUp, Pods, Promoted, Well, Within, Works};
     use Component::{Corosync, Drbd, Etcd, FileSystem, K8sDqlite, Kubernetes, Pacemaker, TwoNodeHa};
     [
@@ -125,6 +125,7 @@ static SIGNS: [Sign; 37] = {
         sign("pacemaker-controld", &["Result of start operation for address_", ": OK"], Pacemaker, "the address is here", Within),
         // Also require `-> Unknown`: an online verification leaves `Connected` too, but the peer's role stays known.
         sign("kernel", &["drbd", "conn( Connected -> ", " -> Unknown )"], Drbd, "the connection to the peer is lost", Begins),
+        sign("kernel", &["drbd", "conn( WFConnection -> WFReportParams )"], Drbd, "the peer is connected", Well),
         sign("kernel", &["drbd", "peer( Primary -> Secondary )"], Drbd, "the peer has given the volume up", Begins),
         sign("kernel", &["drbd", "role( Primary -> Secondary )"], Drbd, "demoted", GivesUp),
         sign("kernel", &["drbd", "role( Secondary -> Primary )"], Drbd, "promoted", Promoted),

@@ -441,6 +441,26 @@ mod tests {
     }
 
     #[test]
+    fn a_connection_that_has_come_back_does_not_begin_the_takeover() {
+        let records = [
+            said(
+                1.0,
+                "kernel",
+                "drbd r0: peer( Primary -> Unknown ) conn( Connected -> Disconnecting )",
+            ),
+            said(
+                20.0,
+                "kernel",
+                "drbd r0: conn( WFConnection -> WFReportParams )",
+            ),
+            said(40.0, "kernel", "block drbd0: peer( Primary -> Secondary )"),
+            said(41.0, "kernel", PROMOTED),
+            step(42.0),
+        ];
+        assert_eq!(times(&rebuild(&records[4], &records)), [40.0, 41.0, 42.0]);
+    }
+
+    #[test]
     fn the_pods_follow_the_takeover_without_changing_its_duration() {
         let records = [
             said(1.0, "corosync", LEFT),
