@@ -298,13 +298,23 @@ fn describe_backups(picture: &PairStatus, now: SystemTime) -> Option<String> {
     if picture.config.backup.repository.is_none() {
         return file;
     }
+    // The record is on the volume.
+    let has_volume = |status: &Status| status.room.is_some();
+    let none = match picture
+        .nodes
+        .iter()
+        .any(|node| node.status.as_ref().is_ok_and(has_volume))
+    {
+        true => "NONE known in the repository",
+        false => "to the repository: not known, because no agent answers from the volume",
+    };
     Some(match ago(all().find_map(|one| one.repository)) {
         Some(when) => format!(
             "to the repository {when}; read back in part: {}",
             ago(all().find_map(|one| one.verified)).unwrap_or("never".into())
         ),
         None => format!(
-            "NONE known in the repository{}",
+            "{none}{}",
             file.map(|words| format!("; {words}")).unwrap_or_default()
         ),
     })

@@ -269,8 +269,9 @@ fn resync_speed_comes_from_the_progress_between_two_samples() {
 
 #[test]
 fn a_file_does_not_pass_for_a_backup_in_the_repository() {
-    let describe = |repository| {
+    let describe = |repository, room| {
         let mut both = agents();
+        both[0].room = room;
         both[0].backup = Some(two_node_ha_protocol::control::LastBackups {
             file: Some(7),
             repository,
@@ -284,9 +285,11 @@ fn a_file_does_not_pass_for_a_backup_in_the_repository() {
         });
         describe_backups(&pair, now()).unwrap()
     };
-    assert!(describe(None).starts_with("NONE known in the repository; the datastore alone "));
+    let room = Some(Default::default());
+    assert!(describe(None, room).starts_with("NONE known in the repository; the datastore alone "));
+    assert!(describe(None, None).starts_with("to the repository: not known"));
     assert_eq!(
-        describe(Some(9)),
+        describe(Some(9), room),
         format!(
             "to the repository {}; read back in part: never",
             format_ago(9, now())
