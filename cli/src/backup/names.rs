@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use two_node_ha_disk::{list_if_there, remove_file_if_there};
 use two_node_ha_node::clock;
 use two_node_ha_repository::catalog::{Backup, is_name};
+use two_node_ha_repository::retention::select_kept;
 
 use crate::site::Site;
 
@@ -61,6 +62,10 @@ fn list_regular(site: &Site) -> io::Result<Vec<(PathBuf, String)>> {
     Ok(all)
 }
 
+pub fn find_newest(site: &Site) -> io::Result<Option<PathBuf>> {
+    Ok(list_regular(site)?.pop().map(|(path, _)| path))
+}
+
 fn read_uid(path: &Path) -> Option<String> {
     let read = two_node_ha_backup::read(File::open(path).ok()?, |_| Ok(()));
     read.ok()?.summary.uid
@@ -82,10 +87,16 @@ pub fn delete_oldest(site: &Site, in_repository: &[Backup]) -> io::Result<Option
         .transpose()
 }
 
-/// Deletes the oldest regular backups beyond `backup.keep`, and returns them. The one that was just made stays, whatever
+/// Deletes the oldest regular backups that no key of `[backup]` keeps, and returns them. The one that was just made stays, whatever
 /// the clock says, and so do the newest by the datastore's revision. So do those of a cluster with another `uid`: it may have burnt down, and this one be its empty successor.
 pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<PathBuf>> {
-    let mut others = Vec::from_iter(list_regular(site)?.into_iter().map(|(path, _)| path));
+    let all = list_regular(site)?;
+    let kept = select_kept(
+        all.iter().rev().map(|(_, time)| &**time),
+        &site.config.backup,
+    );
+    let kept = BTreeSet::from_iter(kept.into_iter().map(|time| named(site, time)));
+    let mut others = Vec::from_iter(all.into_iter().map(|(path, _)| path));
     others.retain(|path| path != made);
     let keep = usize::try_from(site.config.backup.keep).unwrap_or(usize::MAX);
     let expired = (others.len() + 1).saturating_sub(keep);
@@ -98,7 +109,7 @@ pub fn prune(site: &Site, made: &Path, uid: Option<&str>) -> io::Result<Vec<Path
     });
     let old_by_revision: BTreeSet<_> = by_revision.into_iter().take(expired).collect();
     others.truncate(expired);
-    others.retain(|path| old_by_revision.contains(path));
+    others.retain(|path| old_by_revision.contains(path) && !kept.contains(path));
     others.retain(|path| {
         let is_foreign = read_uid(path).is_some_and(|old| Some(&*old) != uid);
         if is_foreign {
@@ -141,5 +152,18 @@ mod tests {
         assert_eq!(prune(&site, &own[4], None).unwrap(), own[..2]);
         assert!(own[..2].iter().all(|path| !path.exists()));
         assert!(own[2..].iter().chain(&foreign).all(|path| path.exists()));
+    }
+
+    #[test]
+    fn the_last_file_of_a_day_stays_for_keep_daily() {
+        let root = tempfile::tempdir().unwrap();
+        let mut site = Site::new(Paths::rooted(root.path().into()), config()).unwrap();
+        (site.config.backup.keep, site.config.backup.keep_daily) = (1, 2);
+        std::fs::create_dir_all(directory(&site)).unwrap();
+        let own = [1, 25, 26, 49, 50].map(|hour| regular(&site, hour * 3600));
+        own.iter()
+            .for_each(|path| std::fs::write(path, "").unwrap());
+        let deleted = prune(&site, &own[4], None).unwrap();
+        assert_eq!(deleted, [0, 1, 3].map(|at| own[at].clone()));
     }
 }

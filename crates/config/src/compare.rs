@@ -199,7 +199,7 @@ pub fn facts(c: &Config) -> Facts {
 
     let given = |secret: &Option<String>| secret.as_ref().map(|_| "given");
     let repository = c.backup.repository.as_ref();
-    put!("backup", c.backup; directory keep keep_files append_only freeze_timeout; schedule verify; command = given(&c.backup.command),
+    put!("backup", c.backup; time directory keep keep_daily keep_weekly keep_monthly keep_files append_only freeze_timeout; schedule verify; command = given(&c.backup.command),
         repository = repository.map(|own| if own.location.contains("://") && own.location.contains('@') || crate::find_possible_password(&own.location).is_some() { "given" } else { &own.location }),
         password_file = repository.map(|_| "given"), environment_file = repository.and_then(|own| own.environment_file.as_ref()).map(|_| "given"));
     put!("notify", c.notify; after interval repeat;; command = given(&c.notify.command), webhook = given(&c.notify.webhook));

@@ -61,10 +61,18 @@ impl Schedule {
 pub struct Backup {
     /// When each node makes a backup by itself.
     pub schedule: Schedule,
+    /// The time of day for that, such as `02:30`.
+    pub time: Option<String>,
     /// Where a node keeps its backups.
     pub directory: PathBuf,
     /// How many of them it keeps.
     pub keep: u32,
+    /// For how many days it also keeps one.
+    pub keep_daily: u32,
+    /// For how many weeks.
+    pub keep_weekly: u32,
+    /// For how many months.
+    pub keep_monthly: u32,
     /// Whether it keeps any. By default only without a repository, since the files are not encrypted.
     pub keep_files: bool,
     /// A line for the shell that gets each new backup on its standard input.
@@ -80,6 +88,16 @@ pub struct Backup {
 }
 
 impl Backup {
+    /// The value of the timer's `OnCalendar=`.
+    #[must_use]
+    pub fn spell_calendar(&self) -> Option<String> {
+        match (self.schedule, &self.time) {
+            (Schedule::Daily, Some(time)) => Some(time.clone()),
+            (Schedule::Weekly, Some(time)) => Some(format!("Mon {time}")),
+            _ => self.schedule.calendar().map(Into::into),
+        }
+    }
+
     /// Whether each node makes a backup of its own, to keep it or for the command.
     #[must_use]
     pub fn makes_files(&self) -> bool {
@@ -183,7 +201,16 @@ pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
             .help("set backup.repository or backup.command, or remove this key");
         r.error_at("backup.keep_files", 0, fault);
     }
+    let schedule = Schedule::named(r.choice(&s, "schedule"));
+    let time = r.text(&s, "time", check_time_of_day);
+    if schedule == Schedule::Hourly && time.is_some() {
+        let fault = Fault::from("an hourly backup has no time of day")
+            .help("remove this key, or set schedule = \"daily\"");
+        r.error_at("backup.time", 0, fault);
+    }
     Backup {
+        schedule,
+        time,
         keep_files,
         repository: location
             .zip(password_file)
@@ -197,9 +224,11 @@ pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
         freeze_timeout: r
             .duration(&s, "freeze_timeout", Duration::from_secs(1), 5 * MINUTE)
             .unwrap_or_default(),
-        schedule: Schedule::named(r.choice(&s, "schedule")),
         directory: r.path(&s, "directory", names::anything).unwrap_or_default(),
         keep: r.integer(&s, "keep").unwrap_or_default(),
+        keep_daily: r.integer(&s, "keep_daily").unwrap_or_default(),
+        keep_weekly: r.integer(&s, "keep_weekly").unwrap_or_default(),
+        keep_monthly: r.integer(&s, "keep_monthly").unwrap_or_default(),
         command: r.text(&s, "command", shell_line),
     }
 }
@@ -217,6 +246,16 @@ pub(crate) fn notify<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Notify {
         after: time("after", Duration::ZERO, DAY),
         interval: time("interval", MINUTE, DAY),
         repeat: time("repeat", Duration::ZERO, 31 * DAY),
+    }
+}
+
+fn check_time_of_day(text: &str) -> Result<(), Fault> {
+    match text.as_bytes() {
+        [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']
+        | [b'0' | b'1', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']
+        | [b'2', b'0'..=b'3', b':', b'0'..=b'5', b'0'..=b'9'] => Ok(()),
+        _ => Err(Fault::from("this is no time of day")
+            .help("write hours and minutes, from \"00:00\" to \"23:59\"")),
     }
 }
 

@@ -22,6 +22,7 @@ mod locks;
 pub mod manifest;
 mod program;
 mod restic;
+pub mod retention;
 mod secrets;
 mod selection;
 pub mod send;

@@ -10,6 +10,7 @@ use crate::error::Error;
 use crate::locks::outwait;
 use crate::program::Watch;
 use crate::restic::Restic;
+use crate::retention::select_kept;
 use crate::sender::Sender;
 
 /// After so many checks all data has been read.
@@ -75,7 +76,13 @@ impl Upkeep<'_> {
         } else if self.settings.append_only {
             return Ok(());
         }
-        let expired = list_expired(sender.list_own(before, new), new, self.settings.keep);
+        let earlier = sender.list_own(before, new);
+        let whole = earlier.clone().filter(|one| one.is_whole());
+        // The new one does not know its snapshots.
+        let whole = (new.missing == 0).then_some(new).into_iter().chain(whole);
+        let kept = select_kept(whole.map(|one| &*one.name), self.settings);
+        let mut expired = list_expired(earlier, new, self.settings.keep);
+        expired.retain(|one| !kept.contains(&*one.name));
         let snapshots = expired
             .iter()
             .flat_map(|one| [&one.datastore_snapshot, &one.claims_snapshot]);

@@ -12,7 +12,7 @@ struct Task {
     /// The task in a comment.
     what: &'static str,
     /// `OnCalendar=`, if the configuration sets it.
-    calendar: Option<&'static str>,
+    calendar: Option<String>,
 }
 
 /// The tasks that the configuration wants.
@@ -22,13 +22,13 @@ fn tasks(config: &Config) -> impl Iterator<Item = Task> {
         what,
         calendar,
     };
-    let (verify, backup) = (config.drbd.verify, config.backup.schedule);
+    let (verify, backup) = (config.drbd.verify, &config.backup);
     [
         verify
             .calendar()
-            .map(|when| task("two-node-ha-verify", "comparison", Some(when))),
+            .map(|when| task("two-node-ha-verify", "comparison", Some(when.into()))),
         backup
-            .calendar()
+            .spell_calendar()
             .map(|when| task("two-node-ha-backup", "backup", Some(when))),
         Some(task("two-node-ha-notify", "notification", None)),
     ]
@@ -55,7 +55,7 @@ pub fn write(tree: &mut Tree, config: &Config, origin: Origin<'_>) -> Result<(),
             timer.section("Timer");
             timer.comment("The empty value removes the schedule of the packaged unit.");
             timer.set("OnCalendar", "");
-            timer.set("OnCalendar", when);
+            timer.set("OnCalendar", &when);
             tree.file(format!("{unit}.timer.d/{DROP_IN}"), timer.finish());
         }
         let mut service = Unit::new(origin.source, &format!("The {what} itself."));

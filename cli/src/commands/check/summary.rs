@@ -200,6 +200,16 @@ fn backups(c: &Config) -> String {
     let Some(when) = backup.schedule.calendar() else {
         return "off".into();
     };
+    let mut when = when.to_owned();
+    when.extend(backup.time.iter().map(|time| format!(" at {time}")));
+    let periods = [
+        (backup.keep_daily, "daily"),
+        (backup.keep_weekly, "weekly"),
+        (backup.keep_monthly, "monthly"),
+    ];
+    let older: String = (periods.iter().filter(|(count, _)| *count > 0))
+        .map(|(count, period)| format!(" and {count} {period}"))
+        .collect();
     let elsewhere = match (&backup.command, &backup.repository) {
         (Some(_), Some(_)) => "to backup.command, and with the claims to backup.repository",
         (None, Some(_)) => "and with the claims to backup.repository",
@@ -213,7 +223,7 @@ fn backups(c: &Config) -> String {
         );
     }
     format!(
-        "{when}, the last {} in {}, {elsewhere}",
+        "{when}, the last {}{older} in {}, {elsewhere}",
         backup.keep,
         backup.directory.display()
     )

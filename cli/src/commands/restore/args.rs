@@ -24,7 +24,7 @@ use crate::commands::{pair, typed};
     group = clap::ArgGroup::new("work").multiple(true).requires("what").args(["claim", "only", "size", "yes", "dry_run", "ssh", "here", "new_tokens", "replace"])
 )]
 pub struct Args {
-    /// A file of `two-node-ha backup` or of `etcdctl snapshot save`, or the name of a backup in the repository
+    /// A file of `two-node-ha backup` or of `etcdctl snapshot save`, the name of a backup in the repository, or `latest`
     pub backup: Option<PathBuf>,
     /// Restore only this claim, which may be repeated; its namespace is `default` unless one is given
     #[arg(long, value_name = "[NAMESPACE/]NAME", value_parser = parse_claim, conflicts_with_all = ["only", "here", "new_tokens", "replace", "ssh"])]

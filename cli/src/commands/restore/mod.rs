@@ -6,6 +6,7 @@ mod cancel;
 mod claims;
 mod cluster;
 pub(super) mod datastore;
+mod latest;
 mod list;
 pub(super) mod order;
 mod repository;
@@ -19,6 +20,7 @@ use super::pair;
 use crate::failure::Failure;
 pub use args::Args;
 use args::Part;
+use latest::LATEST;
 use work::Source;
 pub(super) use work::wait_for_datastore;
 
@@ -30,12 +32,26 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     let Some(backup) = &args.backup else {
         return list::run(&this.site, args.json);
     };
-    match backup.to_str() {
-        Some(name) if is_name(name) && !backup.is_file() => repository::run(args, this, name),
-        _ if !args.claim.is_empty() || args.size.is_some() || args.only == Some(Part::Claims) => Err("nothing was done: only a backup in the repository has claims. `two-node-ha restore` lists their names".into()),
-        _ => {
-            let source = Source::open(&this.site, backup).map_err(|why| format!("nothing was done: {why}"))?;
-            datastore::run(args, this, source, None).map(drop)
+    let refuse = |why| format!("nothing was done: {why}");
+    let has_repository = this.site.config.backup.repository.is_some();
+    let file = match backup.to_str().filter(|_| !backup.is_file()) {
+        Some(name) if is_name(name) || name == LATEST && has_repository => {
+            return repository::run(args, this, name);
         }
+        Some(LATEST) => latest::find_file(&this.site).map_err(refuse)?,
+        _ => backup.clone(),
+    };
+    if !args.claim.is_empty() || args.size.is_some() || args.only == Some(Part::Claims) {
+        let why = match file.exists() {
+            true => "is a file, and only a backup in the repository has claims",
+            false => "is the name of no backup",
+        };
+        return Err(refuse(format!(
+            "{} {why}. `two-node-ha restore` lists the backups",
+            file.display()
+        ))
+        .into());
     }
+    let source = Source::open(&this.site, &file).map_err(refuse)?;
+    datastore::run(args, this, source, None).map(drop)
 }

@@ -14,6 +14,7 @@ use two_node_ha_repository::{Restic, fetch, shorten};
 use super::args::{Args, Part};
 use super::claims::{Error, Restore, Wanted};
 use super::datastore;
+use super::latest::{self, LATEST};
 use super::work::Source;
 use crate::backup::repository;
 use crate::backup::whole::lock_backups;
@@ -29,11 +30,18 @@ fn refuse(why: impl std::fmt::Display) -> String {
     format!("nothing was done: {why}")
 }
 
-pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
+pub fn run(args: &Args, this: &ThisNode, typed: &str) -> Result<(), Failure> {
     let (site, waiting) = (&this.site, waiting_for("the repository"));
     let _no_backup = lock_backups(site)?;
     let restic = &repository::open(&site.paths, &site.config).map_err(refuse)?;
-    let backup = &find(restic, name, site).map_err(refuse)?;
+    let backup = &find(restic, typed, site).map_err(refuse)?;
+    let name = &backup.name;
+    if typed == LATEST {
+        outln!(
+            "the latest backup is {name}, of the cluster {}",
+            shorten(&backup.cluster)
+        );
+    }
     let Opened {
         datastore: file,
         manifest,
@@ -68,7 +76,7 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
         );
         (one.quota.ample, one.quota.least) = (quota.ample.max(given), quota.least.max(given));
     }
-    show(&wanted, &manifest);
+    show(&wanted, &manifest, args.new_name.is_some());
     let storage = site
         .config
         .storage
@@ -109,6 +117,8 @@ pub fn run(args: &Args, this: &ThisNode, name: &str) -> Result<(), Failure> {
     }
     let again = if is_all {
         format!("`two-node-ha restore {name} --only claims`")
+    } else if typed == LATEST {
+        format!("the same command with {name} in place of {LATEST}")
     } else {
         "the same command".into()
     };
@@ -140,11 +150,14 @@ fn find(restic: &Restic<'_>, name: &str, site: &Site) -> Result<Backup, Error> {
         restic.list(Restic::PATIENCE)?,
     );
     repository::warn_of_gaps(&catalog);
-    let named = catalog
-        .backups
-        .into_iter()
-        .filter(|one| one.name == name && one.is_finished());
-    named
+    let finished = catalog.backups.into_iter().filter(Backup::is_finished);
+    if name == LATEST {
+        let is_own = |one: &Backup| one.cluster == site.config.cluster.name && sender.has_made(one);
+        return latest::choose(finished.collect(), is_own)
+            .map_err(|why| Error::Refused(why.into()));
+    }
+    finished
+        .filter(|one| one.name == name)
         .max_by_key(|one| {
             (
                 one.cluster == site.config.cluster.name,
@@ -190,7 +203,7 @@ fn choose<'a>(
         .collect())
 }
 
-fn show(wanted: &[Wanted<'_>], manifest: &Manifest) {
+fn show(wanted: &[Wanted<'_>], manifest: &Manifest, is_new: bool) {
     let rows = wanted.iter().map(|one| {
         [
             one.name.clone(),
@@ -208,7 +221,13 @@ fn show(wanted: &[Wanted<'_>], manifest: &Manifest) {
     for (claim, why) in &manifest.missing {
         errln!("warning: the backup LACKS {claim}: {}", shorten(why));
     }
-    outln!(
-        "These claims get the backup's files, and their pods restart, whatever their disruption budgets say. What they have now is kept."
-    );
+    if is_new {
+        outln!(
+            "This claim is created with the backup's files. The original and its pods are not touched."
+        );
+    } else {
+        outln!(
+            "These claims get the backup's files, and their pods restart, whatever their disruption budgets say. What they have now is kept."
+        );
+    }
 }

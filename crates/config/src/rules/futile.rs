@@ -80,6 +80,10 @@ fn warn_of_idle_tables(r: &mut Reader<'_>, c: &Config) {
         "backup.repository",
         "backup.directory",
         "backup.keep",
+        "backup.keep_daily",
+        "backup.keep_weekly",
+        "backup.keep_monthly",
+        "backup.time",
     ]
     .into_iter();
     let given = backup.find(|key| r.given(key, 0));

@@ -108,6 +108,7 @@ fn other(key: &Key) -> String {
         "address.ip" => return "\"10.0.0.101/24\"".into(),
         "notify.webhook" => return "\"https://chat.example.org/x\"".into(),
         "backup.repository" => return "\"sftp:nas:/k8s\"".into(),
+        "backup.time" => return "\"02:30\"".into(),
         "notify.interval" => return "\"2min\"".into(),
         "metrics.textfile" => return "\"/srv/x.prom\"".into(),
         _ => {}
@@ -280,5 +281,22 @@ fn defaults_are_toml_without_escapes() {
             "{}",
             key.path
         );
+    }
+}
+
+#[test]
+fn a_backup_has_a_time_of_day_unless_it_is_hourly() {
+    let spell = |schedule: &str, time: &str| {
+        let keys = format!("[backup]\nschedule = \"{schedule}\"\ntime = \"{time}\"\n");
+        let toml = text(&base()).replace("[backup]\n", &keys);
+        let config = parse(&toml, "x.toml", Host::Any).ok();
+        config.map(|config| config.backup.spell_calendar())
+    };
+    assert_eq!(spell("daily", "2:30"), Some(Some("2:30".into())));
+    assert_eq!(spell("weekly", "23:59"), Some(Some("Mon 23:59".into())));
+    assert_eq!(spell("off", "02:30"), Some(None));
+    assert_eq!(spell("hourly", "02:30"), None);
+    for time in ["24:00", "02:60", "2", "2:30pm", "02:30\\nUnit=x", ""] {
+        assert_eq!(spell("daily", time), None, "{time}");
     }
 }

@@ -159,6 +159,19 @@ fn the_oldest_backup_goes_first_whatever_the_clock_has_said() {
 }
 
 #[test]
+fn the_last_backup_of_a_day_stays_for_keep_daily() {
+    skip_without!(ROOT, XFS, RESTIC);
+    let mut site = Site::new(&temp_dir(), "400M", &[]);
+    site.config.storage = None;
+    (site.config.backup.keep, site.config.backup.keep_daily) = (1, 2);
+    let made = [1, 25, 49].map(|hour| {
+        site.time = Some(hour * 3600);
+        site.back_up().backup.name
+    });
+    assert_eq!(list_whole(&site), made[1..]);
+}
+
+#[test]
 fn nothing_is_deleted_after_a_listing_that_has_warned() {
     skip_without!(ROOT, XFS, RESTIC);
     let (site, good) = begin(&["db"]);

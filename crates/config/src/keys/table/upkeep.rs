@@ -17,6 +17,8 @@ pub(super) const KEYS: &[Key] = &[
          overdue. See two-node-ha-backup(7).",
     )
     .default("\"off\""),
+    key("backup.time", Text, "The local time of day for a daily or weekly backup, in place of midnight. Each node begins within 20 minutes of it.")
+    .optional("\"02:30\""),
     key(
         "backup.directory",
         Path,
@@ -26,7 +28,7 @@ pub(super) const KEYS: &[Key] = &[
     key(
         "backup.keep",
         Integer(1, 10_000),
-        "How many backups each node keeps in backup.directory, and how many the cluster keeps in \
+        "How many of the newest backups each node keeps in backup.directory, and how many the cluster keeps in \
          backup.repository.",
     )
     .more(
@@ -34,6 +36,14 @@ pub(super) const KEYS: &[Key] = &[
          other node, are neither counted nor deleted.",
     )
     .default("7"),
+    key("backup.keep_daily", Integer(0, 10_000), "For how many days the last backup of the day stays, too.")
+    .more("This key and the next two work like the options of `restic forget`, by UTC, for backup.directory and for backup.repository. \
+         A backup stays if any key keeps it. A day without a backup is not counted, and the oldest backup stays while days are left.")
+    .default("0"),
+    key("backup.keep_weekly", Integer(0, 10_000), "The same for weeks, which begin on Monday.")
+    .default("0"),
+    key("backup.keep_monthly", Integer(0, 10_000), "The same for months.")
+    .default("0"),
     key(
         "backup.keep_files",
         Boolean,
