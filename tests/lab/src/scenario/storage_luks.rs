@@ -132,13 +132,15 @@ fn run(stage: &mut Stage) -> Result<()> {
     MACHINES
         .into_iter()
         .try_for_each(|machine| lab.cut(machine).map(drop))?;
-    up::boot(lab, &NODES)?;
+    // A boot does not end while a device is locked, so `up::boot` would wait in vain.
+    NODES.into_iter().try_for_each(|node| lab.boot(node, &[]))?;
     for node in NODES {
+        up::hands(lab, node)?;
         // systemd has stopped waiting for the disks, and Pacemaker has given DRBD up.
         lab.sh(
             node,
             "until crm_failcount --query --resource drbd_res | grep -q value=3; do sleep 10; done",
-            SETTLE,
+            3 * SETTLE,
         )?;
         wait_for_condition(
             lab,
