@@ -29,7 +29,9 @@ pub fn choose(
     if all.iter().any(&is_own) {
         all.retain(is_own);
     }
-    let newest = all.pop().ok_or("the repository has no backup")?;
+    let newest = all
+        .pop()
+        .ok_or("the repository has no backup. `two-node-ha restore` lists this node's files")?;
     match all
         .iter()
         .all(|one| one.uid == newest.uid && [&*newest.site, ""].contains(&&*one.site))
