@@ -120,6 +120,12 @@ bench-backup: ## a backup against etcdctl, and a restore against the last releas
 bench-kubernetes: ## status, claims list and an eviction with 500 pods and 200 claims, against 50 and 20
 	TWO_NODE_HA_TEST_ALL=1 cargo test -p two-node-ha-agent --lib scale_of -- --nocapture --test-threads=1
 
+.PHONY: bench-snapshot
+bench-snapshot: ## a snapshot of a claim against cp -a --reflink (needs root)
+	tests/install-deps test
+	$(CARGO) bench --quiet --locked -p two-node-ha-repository --bench snapshot \
+		--config "target.'cfg(unix)'.runner = ['$(CURDIR)/tests/as-root']"
+
 .PHONY: bench-repository
 bench-repository: ## a backup of a claim against restic alone (SIZES="1 10", in GiB; needs root, and twice that on the disk)
 	tests/install-deps test

@@ -14,3 +14,5 @@ mod storage;
 mod thread;
 mod view;
 mod workloads;
+
+pub use storage::list_claim_directories;

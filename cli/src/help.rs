@@ -21,6 +21,7 @@ const GROUPS: [(&str, &[&str]); 5] = [
             "refresh",
             "backup",
             "claims",
+            "snapshots",
             "verify",
             "drill",
             "rotate",

@@ -69,6 +69,9 @@ enum Command {
     /// List the PersistentVolumeClaims on the replicated storage, or move a claim onto that storage
     #[command(subcommand)]
     Claims(commands::claims::Command),
+    /// Take snapshots of PersistentVolumeClaims, and roll claims back to them
+    #[command(subcommand)]
+    Snapshots(commands::snapshots::Command),
     Compact(commands::compact::Args),
     Replace(commands::replace::Args),
     Readdress(commands::readdress::Args),
@@ -199,6 +202,7 @@ fn run(command: &Command) -> ExitCode {
         Command::Refresh(args) => finished(commands::refresh::run(args)),
         Command::Backup(args) => finished(commands::backup::run(args)),
         Command::Claims(command) => finished(commands::claims::run(command)),
+        Command::Snapshots(command) => finished(commands::snapshots::run(command)),
         Command::Compact(args) => finished(commands::compact::run(args)),
         Command::Restore(args) => finished(commands::restore::run(args)),
         Command::Replace(args) => finished(commands::replace::run(args)),

@@ -209,9 +209,15 @@ fn measure_restore(from: Store) {
         File::create(store.file("before")).unwrap(),
     )
     .unwrap();
-    two_node_ha_backup::restore(File::open(&kept).unwrap(), &store.keys, &mut |_| {}).unwrap();
+    two_node_ha_backup::restore(
+        File::open(&kept).unwrap(),
+        &store.keys,
+        &[],
+        &mut |_| Ok(()),
+    )
+    .unwrap();
     assert!(
-        two_node_ha_backup::plan(File::open(&kept).unwrap(), &store.keys)
+        two_node_ha_backup::plan(File::open(&kept).unwrap(), &store.keys, &[])
             .unwrap()
             .kinds
             .is_empty()

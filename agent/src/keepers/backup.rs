@@ -34,7 +34,9 @@ impl Keeper for Backup {
             .filter(|(seen, _)| notes.contains(seen))
             .or_else(|| Some((notes.pop()?, cx.now)));
         let mut view = View {
-            is_running: lock::is_held(&cx.paths.backup_lock()).unwrap_or(false),
+            is_running: [cx.paths.backup_lock(), cx.paths.snapshot_lock()]
+                .iter()
+                .any(|one| lock::is_held(one).unwrap_or(false)),
             frozen_for: self
                 .frozen
                 .as_ref()

@@ -11,6 +11,7 @@ use two_node_ha_kube::{Api, KubeClient};
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_planner::observation::Mount;
 
+use super::chores::{self, Chores};
 use super::placement::{Presence, place};
 use super::provisioner::Provisioner;
 use super::quota::Xfs;
@@ -58,8 +59,10 @@ impl StorageState {
     pub(super) fn serve_claims(&self, messages: &Receiver<ClaimsMessage>, peer: &dyn Peer) {
         let (mut last_event, mut failing, mut logged) = (Instant::now(), None, Printed::default());
         let (mut stop, mut has_arrived): (Option<Reply>, _) = (None, false);
+        let mut chores = Chores::default();
         loop {
             let (seen, has_api, began) = (self.presence(), self.has_api(), Instant::now());
+            chores.collect(seen.is_served(), began);
             has_arrived |= seen != Presence::Served;
             let presence = if has_arrived && seen == Presence::Served {
                 Presence::Arrived
@@ -84,6 +87,19 @@ impl StorageState {
             // The next turn starts the watches.
             let is_served_anew = presence == Presence::Arrived && matches!(turn, Some(Ok(_)));
             has_arrived &= !is_served_anew;
+            let turn = turn.map(|turn| {
+                let mut report = turn?;
+                if let Some(chore) = chores.choose(&report.chores, Instant::now()) {
+                    let own = self.claims.clone();
+                    chores.start(
+                        chore,
+                        move || drop(own.send(ClaimsMessage::Changed)),
+                        chores::run,
+                    )?;
+                }
+                report.conditions.extend(chores.raise());
+                Ok(report)
+            });
             let mut report = turn.transpose().map_or_else(
                 |why| Report {
                     failure: Some(why),
@@ -171,6 +187,8 @@ impl StorageState {
             runner,
             quota: &Xfs(runner),
             is_served: &|| self.presence().is_served(),
+            snapshots: &self.snapshots,
+            is_cloning: &|| lock::is_held(&self.paths.snapshot_lock()).unwrap_or(true),
         })
     }
 

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use two_node_ha_config::Storage;
 use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
-use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
+use two_node_ha_planner::claims::listing::{CLONING, Entry, RESTORING, State};
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::printable::printable;
 
 use super::raise_for;
 
@@ -19,6 +21,7 @@ const STARTING: Duration = Duration::from_secs(180);
 pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
     let (restoring, entries): (Vec<_>, Vec<_>) = entries
         .iter()
+        .filter(|one| !one.volume.starts_with(CLONING))
         .partition(|one| one.volume.starts_with(RESTORING));
     let having = |state| entries.iter().filter(move |one| one.state == state);
     let name = |state| {
@@ -44,7 +47,7 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
             Kind::warning("claim-restore-unfinished", "A restore has not finished"),
             "claims are being restored, or that was interrupted",
             &Vec::from_iter(restoring.iter().map(|one| one.claim.clone())),
-            "run the same `two-node-ha restore` again, on the voter; with --cancel it gives up",
+            "run the same `two-node-ha restore` or `two-node-ha snapshots rollback` again, on the voter; `two-node-ha restore --cancel` gives up",
         ),
         raise_for(
             Kind::warning("claim-full", "A claim is refused, full or lost"),
@@ -81,6 +84,20 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
         ),
     ];
     found.into_iter().flatten().collect()
+}
+
+pub fn check_unreplicated(survey: &Survey, storage: &Storage) -> Option<Condition> {
+    let claims = survey.list_unreplicated(Some(storage));
+    let (namespace, name) = claims.first()?.split_once('/')?;
+    raise_for(
+        Kind::warning("claim-unreplicated", "A claim is not replicated"),
+        "claims in use are on one node's own disk, and in no backup",
+        &claims,
+        &printable(&format!(
+            "`two-node-ha claims import {namespace}/{name}` moves it onto the storage. If its data may be lost: \
+             `kubectl annotate pvc -n {namespace} {name} two-node-ha/unreplicated=true`"
+        )),
+    )
 }
 
 /// Since when each pod with a claim has had a node and no ready container, by its uid.

@@ -17,7 +17,7 @@ use two_node_ha_host::claims_clone;
 use two_node_ha_host::store::Record;
 pub use two_node_ha_node::{claim_data as data, claims_root as root};
 use two_node_ha_planner::claims::listing::{Content, RESTORING};
-use two_node_ha_planner::claims::{Access, Directory};
+use two_node_ha_planner::claims::{Access, Directory, FsGroup};
 use two_node_ha_versioned::Versioned;
 
 use super::quota::Quota;
@@ -37,6 +37,9 @@ pub struct ClaimRecord {
     /// What was last set by the claim's annotations. The pods may have changed it since.
     #[serde(default, skip_serializing_if = "Access::is_default")]
     access: Access,
+    /// The pods' group that was last applied to its files. They may have changed those since, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    group: Option<FsGroup>,
     /// Whether it has only a part of a copy, and has never had a volume.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     importing: bool,
@@ -103,6 +106,7 @@ impl<'a> Directories<'a> {
                     claim: record.claim.clone(),
                     size: record.size,
                     access: record.access,
+                    group: record.group.clone(),
                     is_importing: record.importing,
                     is_empty,
                 },
@@ -163,11 +167,12 @@ impl<'a> Directories<'a> {
                 project: self.choose_project(name),
                 size,
                 access: Access::default(),
+                group: None,
                 importing,
             },
         );
         let data = new.join("data");
-        // Kubernetes applies no `fsGroup` to such a volume. The parents keep the host's users out.
+        // A pod without an `fsGroup` may be any user. The parents keep the host's users out.
         tree::remove_if_there(&new)
             .and_then(|()| private_directory(&data))
             .and_then(|()| effects::set_mode(&data, 0o777))
@@ -193,6 +198,27 @@ impl<'a> Directories<'a> {
         })
         .map_err(failed("setting the owner and the mode of", &path))?;
         self.update(name, |record| record.access = access)
+    }
+
+    /// For a directory that is empty.
+    pub fn set_group(&mut self, name: &str, wanted: &FsGroup) -> Result<(), String> {
+        let path = data(self.point, name);
+        effects::apply(effects::Change::Other("set the group of", &path), || {
+            lchown(&path, None, Some(wanted.group))
+        })
+        .and_then(|()| path.metadata())
+        .and_then(|top| {
+            effects::set_mode(
+                &path,
+                wanted.widen_mode(top.uid(), top.mode() & 0o7777, true),
+            )
+        })
+        .map_err(failed("setting the group of", &path))?;
+        self.note_group(name, wanted)
+    }
+
+    pub fn note_group(&mut self, name: &str, group: &FsGroup) -> Result<(), String> {
+        self.update(name, |record| record.group = Some(group.clone()))
     }
 
     /// Ends an import, whose files have been flushed.

@@ -1,5 +1,6 @@
 //! The storage for applications. Its threads work beside the planner's machine, which never hears of it (V2).
 
+mod chores;
 mod claims_thread;
 mod conditions;
 mod directories;
@@ -7,6 +8,7 @@ mod placement;
 mod provisioner;
 mod quota;
 mod replica;
+mod snapshots;
 mod split_brain;
 mod status;
 #[cfg(test)]
@@ -19,15 +21,19 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node, Storage, VolumeKind};
 use two_node_ha_drbd::{CopyTracker, Event, Handler};
+use two_node_ha_host::claim_snapshots::Listed;
 use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::clear_unfinished;
 use two_node_ha_host::{mounts, volume_size};
 use two_node_ha_kube::watch::{Change, Collection};
 use two_node_ha_node::Paths;
+use two_node_ha_planner::claims::Chore;
 use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_planner::observation::Mount;
 use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::storage::{ClaimsOrder, Order, Usage};
 
@@ -53,6 +59,8 @@ struct Report {
     spare_unfit: Option<(String, String)>,
     unscheduled: Vec<String>,
     conditions: Vec<Condition>,
+    /// Those that are due.
+    chores: Vec<Chore>,
     failure: Option<String>,
     /// Whether it has changed something.
     is_busy: bool,
@@ -76,6 +84,7 @@ pub struct StorageState {
     keepers: Arc<Board>,
     is_voter: Mutex<bool>,
     report: Mutex<Report>,
+    snapshots: Mutex<Listed>,
     unscheduled: Mutex<conditions::Unscheduled>,
     unready: Mutex<conditions::Unready>,
     peer_pods: Mutex<without_kubelet::PeerPods>,
@@ -99,6 +108,20 @@ fn raise_for(kind: Kind, what: &str, names: &[String], remedy: &str) -> Option<C
         kind.raise(format!("{what}: {}{more}", printable(&first)))
             .with_remedy(remedy),
     )
+}
+
+/// The names of the claims' directories that are no unfinished copies. It needs no API. Fails unless the storage is mounted here.
+pub fn list_claim_directories(paths: &Paths, config: &Config) -> Result<Vec<String>, String> {
+    let volume = config.storage.as_ref().map(|storage| &storage.volume);
+    let volume =
+        volume.filter(|own| mounts::of(paths, own).is_ok_and(|mount| mount == Mount::ReadWrite));
+    let point = paths.at(&volume.ok_or("the storage is not mounted here")?.mount_point);
+    let all = directories::Directories::read(&point, &quota::Xfs(&System::new()))?.describe();
+    Ok(all
+        .into_iter()
+        .filter(|(_, own)| !own.is_importing)
+        .map(|(name, _)| name)
+        .collect())
 }
 
 /// Starts the threads, if there is a storage.
@@ -153,6 +176,7 @@ impl StorageState {
             keepers,
             is_voter: Mutex::default(),
             report: Mutex::default(),
+            snapshots: Mutex::default(),
             unscheduled: Mutex::default(),
             unready: Mutex::default(),
             peer_pods: Mutex::default(),

@@ -1,20 +1,26 @@
-//! Takes the planner's steps for the claims, and carries out the orders of an import or a restore.
+//! Takes the planner's steps for the claims, and carries out the orders of an import, a restore or a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
 use two_node_ha_command::Runner;
 use two_node_ha_config::Storage;
 use two_node_ha_disk::space::free_and_total;
+use two_node_ha_host::claim_snapshots::{Listed, Snapshots};
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, claim, class};
-use two_node_ha_planner::claims::listing::{self, Entry, State};
-use two_node_ha_planner::claims::{ClaimStep, View, explain_shortage, plan, volume_name};
+use two_node_ha_planner::claims::listing::{self, Entry, KEPT, State};
+use two_node_ha_planner::claims::snapshots;
+use two_node_ha_planner::claims::{
+    ClaimStep, View, choose_group, explain_shortage, plan, volume_name,
+};
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_protocol::storage::{ClaimsOrder, Usage};
 
 use super::directories::{Directories, data, root};
 use super::quota::{Quota, capacity};
-use super::{Report, conditions, raise_for};
+use super::snapshots::Keeping;
+use super::{Report, conditions, locked, raise_for};
 
 pub struct Provisioner<'a> {
     pub api: &'a dyn Api,
@@ -23,9 +29,20 @@ pub struct Provisioner<'a> {
     pub quota: &'a dyn Quota,
     /// Asked before each step.
     pub is_served: &'a dyn Fn() -> bool,
+    /// As they were at the last look.
+    pub snapshots: &'a Mutex<Listed>,
+    /// Whether a command has the lock for snapshots.
+    pub is_cloning: &'a dyn Fn() -> bool,
 }
 
 impl Provisioner<'_> {
+    fn keep<'a>(&'a self, view: &'a View) -> Keeping<'a> {
+        Keeping {
+            storage: self.storage,
+            view,
+        }
+    }
+
     fn observe(&self, survey: &Survey) -> Result<(Directories<'_>, View, Report), String> {
         let point = &self.storage.volume.mount_point;
         let directories = Directories::read(point, self.quota)?;
@@ -35,12 +52,24 @@ impl Provisioner<'_> {
         let claimed = found
             .values()
             .fold(0_u64, |sum, one| sum.saturating_add(one.size));
+        let listed = Snapshots(point)
+            .list(&locked(self.snapshots))
+            .map_err(|why| why.to_string())?;
+        locked(self.snapshots).clone_from(&listed);
+        let (unpromised, held) = (
+            capacity(total).saturating_sub(claimed),
+            snapshots::sum(&listed.all),
+        );
         let view = View {
             root: root(point).to_string_lossy().into(),
             volumes: survey.volumes.clone(),
             claims: survey.claims.clone(),
             directories: found,
-            free: capacity(total).saturating_sub(claimed).min(free),
+            free: unpromised.saturating_sub(held).min(free),
+            unpromised,
+            snapshots: listed.all,
+            is_cloning: (self.is_cloning)(),
+            groups: survey.list_groups(),
         };
         let entries = list_entries(&view, &directories, survey);
         let mut conditions = conditions::check(&entries, &view.root);
@@ -50,7 +79,10 @@ impl Provisioner<'_> {
             &directories.damaged,
             "",
         ));
+        conditions.extend(conditions::check_unreplicated(survey, self.storage));
+        conditions.extend(self.keep(&view).check(&listed.damaged));
         let usage = Usage {
+            snapshots: held,
             claims: view.directories.len(),
             claimed,
             capacity: capacity(total),
@@ -89,10 +121,35 @@ impl Provisioner<'_> {
                         more,
                         view.free,
                         listing::sum_unclaimed(&entries),
+                        &view.snapshots,
                     ));
                 }
                 directories.provide(volume, claim, *size, true)?;
             }
+            ClaimsOrder::ReserveShared {
+                volume,
+                claim,
+                size,
+            } => directories.provide(volume, claim, *size, true)?,
+            ClaimsOrder::MakeRoom { bytes, may_delete } => {
+                self.keep(&view).make_room(*bytes, *may_delete)?
+            }
+            ClaimsOrder::KeepSnapshot(replaced) => {
+                for name in replaced {
+                    require_unused(&entries, name)?;
+                    name.starts_with(KEPT)
+                        .then_some(())
+                        .ok_or_else(|| format!("{name} is not from before a rollback"))?;
+                }
+                self.keep(&view).keep_staged(!replaced.is_empty())?;
+                replaced
+                    .iter()
+                    .try_for_each(|name| directories.discard(name))?;
+            }
+            ClaimsOrder::DeleteSnapshot(name) => self
+                .keep(&view)
+                .delete(name, "a person has asked for that")?,
+            ClaimsOrder::NoteGroup(volume, group) => directories.note_group(volume, group)?,
             ClaimsOrder::Complete(volume) => directories.complete(volume)?,
             ClaimsOrder::Abandon(volume) => {
                 let is_importing =
@@ -142,13 +199,18 @@ impl Provisioner<'_> {
         }
         let mut refused = Vec::new();
         for step in steps.iter().take_while(|_| (self.is_served)()) {
-            let done = self.take(step, &mut directories, &deleting);
-            if let ClaimStep::Refuse(claim, _) = step {
-                refused.push(claim.full_name());
-            } else {
-                report.is_busy |= done.is_ok();
+            let done = self.take(step, (&view, &mut directories), &deleting);
+            match step {
+                ClaimStep::Refuse(claim, _) => refused.push(claim.full_name()),
+                ClaimStep::Start(chore) => report.chores.push(chore.clone()),
+                _ => report.is_busy |= done.is_ok(),
             }
             report.failure = report.failure.or(done.err());
+        }
+        if (self.is_served)() {
+            report
+                .chores
+                .extend(self.keep(&view).tend(&report.entries)?);
         }
         let kind = Kind::warning("claim-refused", "A claim is refused, full or lost");
         report.conditions.extend(raise_for(
@@ -164,7 +226,7 @@ impl Provisioner<'_> {
     fn take(
         &self,
         step: &ClaimStep<'_>,
-        directories: &mut Directories<'_>,
+        (view, directories): (&View, &mut Directories<'_>),
         deleting: &BTreeSet<String>,
     ) -> Result<(), String> {
         let api = self.api;
@@ -173,6 +235,11 @@ impl Provisioner<'_> {
                 let (name, whose) = (volume_name(&claim.uid), claim.full_name());
                 directories.provide(&name, &whose, claim.wanted, false)?;
                 directories.set_access(&name, claim.access.unwrap_or_default())?;
+                if let Some(group) = choose_group(view, claim)
+                    .filter(|_| view.directories.get(&name).is_none_or(|own| own.is_empty))
+                {
+                    directories.set_group(&name, group)?;
+                }
                 let path = data(&self.storage.volume.mount_point, &name);
                 let deletes = claim.is_scratch || deleting.contains(&claim.class);
                 claim::create_volume(api, claim, (&name, claim.wanted), &path, deletes)?;
@@ -191,6 +258,16 @@ impl Provisioner<'_> {
                 directories.set_access(name, *access)?;
                 tracing::info!("{name} has the owner and the mode that its claim asks for");
             }
+            ClaimStep::SetGroup(name, group) => directories.set_group(name, group)?,
+            ClaimStep::Start(_) => {}
+            ClaimStep::AdoptClone(claim, name) => {
+                directories.rename(name, &volume_name(&claim.uid), &claim.full_name())?
+            }
+            ClaimStep::DiscardClone(name) => directories.discard(name)?,
+            ClaimStep::GiveWay(claim, victims) => self.keep(view).delete_all(
+                victims,
+                &format!("the claim {} needs its room", claim.full_name()),
+            )?,
             ClaimStep::Refuse(claim, why) => claim::warn(api, claim, why)?,
             ClaimStep::Delete(volume) => {
                 // Its policy may have changed since it was read.

@@ -1,4 +1,5 @@
 mod claims;
+mod snapshots;
 mod watched;
 mod without_kubelet;
 
@@ -134,6 +135,8 @@ impl Site {
             runner: &System::new(),
             quota: &self.limits,
             is_served: &|| power::off().is_none(),
+            snapshots: &self.state.snapshots,
+            is_cloning: &|| false,
         };
         work(&provisioner)
     }

@@ -29,6 +29,7 @@ pub mod render;
 pub mod replace;
 pub mod restore;
 pub mod rotate;
+pub mod snapshots;
 pub mod split_brain;
 pub mod status;
 pub mod timeline;

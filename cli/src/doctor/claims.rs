@@ -21,7 +21,8 @@ pub(super) fn examine(api: &dyn Api, storage: Option<&Storage>) -> Vec<Finding> 
             check_velero(api),
         ]
     });
-    [check_pinned(&survey)]
+    // With a storage, the agent has a condition for them.
+    (storage.is_none().then(|| check_local(&survey)))
         .into_iter()
         .chain(of_storage.into_iter().flatten().flatten())
         .collect()
@@ -38,22 +39,25 @@ fn join_names(pods: &[&ClaimUser]) -> String {
     .into()
 }
 
-fn check_pinned(survey: &Survey) -> Finding {
+fn check_local(survey: &Survey) -> Finding {
     const CHECK: &str = "local volumes";
-    match &survey.list_placed(|volume| volume.host.is_some())[..] {
-        [] => Finding::good(CHECK, "tie no pod to one node"),
-        pods => Finding::warning(
+    match &survey.list_unreplicated(None)[..] {
+        [] => Finding::good(
+            CHECK,
+            "tie no pod to one node, but for claims that are annotated as unreplicated",
+        ),
+        claims => Finding::warning(
             CHECK,
             format!(
-                "these pods wait for their node if it fails: {}",
-                join_names(pods)
+                "the data of these claims is lost with its node: {}",
+                printable(&claims.join(", "))
             ),
-            "`two-node-ha claims import` moves their claims onto the replicated storage: two-node-ha-storage(7)",
+            "add [storage], and `two-node-ha claims import` moves them there: two-node-ha-storage(7)",
         ),
     }
 }
 
-/// Another default is a warning only if somebody has meant ours to be it.
+/// Another default is no warning only if a person has chosen it.
 fn check_default(api: &dyn Api, storage: &Storage) -> Option<Finding> {
     const CHECK: &str = "default class";
     let (found, own) = (find_default(api).ok()?, &storage.class);
@@ -69,7 +73,13 @@ fn check_default(api: &dyn Api, storage: &Storage) -> Option<Finding> {
         Some(one) if one.outranks_ours => {
             Finding::warning(CHECK, missed, annotate(&printable(&one.name), false))
         }
-        _ if storage.default_class => Finding::warning(CHECK, missed, annotate(own, true)),
+        found
+            if storage
+                .default_class
+                .unwrap_or(found.as_ref().is_none_or(|one| one.is_of_a_snap)) =>
+        {
+            Finding::warning(CHECK, missed, annotate(own, true))
+        }
         _ => Finding::good(CHECK, missed),
     })
 }
@@ -121,12 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn only_pods_whose_own_volume_names_a_host_are_tied_to_it() {
+    fn only_a_claim_whose_own_volume_names_a_host_is_local_unless_that_is_accepted() {
         let mut api = without_velero();
         for (name, key) in [
             ("reused", "hostname"),
             ("db", "kubernetes.io/hostname"),
             ("raw", "hostname"),
+            ("cache", "hostname"),
             ("ours", "two-node-ha/storage"),
         ] {
             let terms = json!([{"matchExpressions": [{"key": key, "operator": "In", "values": ["haone"]}]}]);
@@ -136,13 +147,20 @@ mod tests {
             );
         }
         api.claims[0]["metadata"]["uid"] = "another".into();
-        assert!(list_warnings(&api)[0].ends_with(": shop/db, shop/raw"));
+        api.claims[3]["metadata"]["annotations"] = json!({"two-node-ha/unreplicated": "true"});
+        assert!(
+            examine(&api, None)[0]
+                .found
+                .ends_with(": shop/db, shop/raw")
+        );
     }
 
     #[test]
     fn a_newer_default_class_a_long_grace_and_velero_are_warnings() {
         let class = |name, provisioner, year| json!({"provisioner": provisioner, "metadata": {"name": name, "creationTimestamp": year, "annotations": {DEFAULT: "true"}}});
         let mut api = without_velero();
+        api.classes = vec![class("csi-rawfile-default", "theirs", "2024")];
+        assert!(list_warnings(&api)[0].contains("NOT on the storage"));
         api.classes = vec![
             class("old", "theirs", "2024"),
             class("two-node-ha", "two-node-ha/storage", "2025"),

@@ -60,7 +60,7 @@ fn check_wire(node: &Node<'_>) -> Finding {
         Ok((protection, link)) if protection.has_policies => Finding::good(
             WIRE,
             format!(
-                "encrypted: DRBD between {} and {} passes only as ESP, with AES-128-GCM",
+                "encrypted: DRBD between {} and {} passes only as ESP",
                 link.own, link.peer
             ),
         ),

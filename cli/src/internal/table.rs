@@ -118,6 +118,12 @@ pub const COMMANDS: &[Internal] = &[
         instead: "To set both nodes up: `two-node-ha init`",
     },
     Internal {
+        words: "claims chore",
+        place: Units(&["two-node-ha-k8s.service"]),
+        job: "is how the agent clones a claim, applies an fsGroup, and takes the snapshots of the schedule",
+        instead: "To take a snapshot: `two-node-ha snapshots take CLAIM`",
+    },
+    Internal {
         words: "claims describe",
         place: Pipe,
         job: "describes the files of a volume for an import, in a binary form",

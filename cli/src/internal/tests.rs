@@ -94,10 +94,10 @@ fn no_unit_of_the_package_the_generator_or_apply_is_refused() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
         fs::read_dir(path).unwrap().map(|entry| entry.unwrap())
     };
-    let mut calls = vec![(
-        "two-node-ha-k8s.service".to_owned(),
-        "relieve --drain".to_owned(),
-    )];
+    let mut calls = Vec::from(
+        ["relieve --drain", "claims chore {}"]
+            .map(|call| ("two-node-ha-k8s.service".to_owned(), call.to_owned())),
+    );
     for unit in list("../units") {
         let text = fs::read_to_string(unit.path()).unwrap();
         calls.extend(list_calls(unit.file_name().to_str().unwrap(), &text));

@@ -177,6 +177,14 @@ impl Node<'_> {
             Task::HoldControlPlane(text) => hold::begin(paths, config, runner, text)?,
             Task::EndReplacements(restored) => replacements::end(paths, config, runner, restored)
                 .map_err(|error| error.to_string())?,
+            Task::EndWatchers => {
+                replacements::end_watchers(paths, config).map_err(|error| error.to_string())?
+            }
+            Task::ListClaimDirectories => {
+                return Ok(Answer::Text(
+                    two_node_ha_agent::list_claim_directories(paths, config)?.join("\n"),
+                ));
+            }
             Task::TrustTokenKeys(keys) => crate::token_keys::trust(paths, config, keys)?,
             Task::TryEmptyDatastore => self.take_step(|step| step.try_empty_datastore())?,
             Task::EmptyDatastore(revision) => {

@@ -143,6 +143,10 @@ pub enum Task {
     HoldControlPlane(String),
     /// While it is off: end the pods that must not run beside these of a backup, whose uids are given by `NAMESPACE/NAME`.
     EndReplacements(BTreeMap<String, String>),
+    /// End the containers that have a token for the API. The kubelet starts them again.
+    EndWatchers,
+    /// Return the names of the complete directories on the storage, one in a line. Fail unless it is mounted here.
+    ListClaimDirectories,
     /// Remove that mark, and start the control plane.
     ReleaseControlPlane,
     /// Have the API server accept tokens of service accounts that these public keys have signed.

@@ -59,6 +59,14 @@ impl Followers {
         all
     }
 
+    /// For pods that are gone: their names, by the uid of their controller.
+    pub fn expect_named(expected: BTreeMap<String, Vec<String>>) -> Self {
+        Self {
+            expected,
+            ..Self::default()
+        }
+    }
+
     /// Those that are ready now. Fails if they could not run on `target`. A move may be the cure for an API that does not
     /// answer, so that is only a warning.
     pub fn check(site: &Site, target: &Node) -> Result<Self, Error> {

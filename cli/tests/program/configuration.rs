@@ -116,11 +116,6 @@ fn a_variable_is_called_unset_only_if_the_command_does_not_get_it_from_its_unit(
         let (code, _, said) = node.run(&["check"]);
         assert_eq!(code, Some(0), "{said}");
         assert_eq!(said.contains("that nothing sets"), warns, "{line}: {said}");
-        assert_eq!(
-            said.contains("there is no `schedule`"),
-            table == "backup",
-            "{said}"
-        );
     }
 }
 

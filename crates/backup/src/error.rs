@@ -22,6 +22,9 @@ pub enum Error {
     /// The file has nothing to restore.
     #[error("it has no key of Kubernetes, so a restore of it would delete every object")]
     Empty,
+    /// The namespace cannot be restored.
+    #[error("that namespace: {0}")]
+    Namespace(&'static str),
     /// The file is packed, and cannot be unpacked here.
     #[error("it is packed: {0}. Unpack it yourself")]
     Packed(String),

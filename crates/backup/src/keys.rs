@@ -11,6 +11,9 @@ pub const END: &[u8] = b"0";
 /// k8s-dqlite's own key, which says nothing about the cluster. The agent's probe writes it.
 pub const HEALTH: &[u8] = b"/registry/health";
 
+/// How the key of a PersistentVolume begins.
+pub(crate) const VOLUMES: &[u8] = b"/registry/persistentvolumes/";
+
 /// Whether a restore leaves this key as it is. It says something of this cluster, whose source is outside the datastore.
 pub(crate) fn is_of_this_cluster(key: &[u8]) -> bool {
     const KEYS: [&[u8]; 3] = [

@@ -11,6 +11,7 @@ mod error;
 mod file;
 mod gzip;
 mod keys;
+pub mod namespace;
 pub mod objects;
 mod restore;
 mod snapshot;

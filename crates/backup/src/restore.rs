@@ -7,7 +7,8 @@ use serde::Serialize;
 
 use crate::Error;
 use crate::file::{self, Contents};
-use crate::keys::{Change, Cursor, Entry, KeyStore, is_of_this_cluster};
+use crate::keys::{Change, Cursor, Entry, KeyStore, VOLUMES, is_of_this_cluster};
+use crate::objects::{is_on_storage, read_claim_uid};
 use crate::summary::Weight;
 
 /// The datastore gets so many writes at once, or so many bytes, so that it can sync them together.
@@ -38,11 +39,16 @@ pub struct Plan {
     pub weight: Weight,
 }
 
-/// Checks a backup, and compares it with the datastore. Nothing is written.
-pub fn plan(backup: impl Read, store: &dyn KeyStore) -> Result<Plan, Error> {
+/// Checks a backup, and compares it with the datastore. Nothing is written. `directories` are the names of the complete
+/// directories on the storage, as far as they are known.
+pub fn plan(
+    backup: impl Read,
+    store: &dyn KeyStore,
+    directories: &[String],
+) -> Result<Plan, Error> {
     let mut kinds = BTreeMap::<String, Counts>::new();
     let mut weight = Weight::default();
-    let backup = differences(backup, store, |change| {
+    let backup = differences(backup, store, directories, |change| {
         weight.add(&change.key, change.value.as_deref().unwrap_or_default());
         let kind = Some(kind(&change.key));
         let kind = kind.filter(|kind| kinds.len() < KINDS || kinds.contains_key(kind));
@@ -62,20 +68,22 @@ pub fn plan(backup: impl Read, store: &dyn KeyStore) -> Result<Plan, Error> {
 }
 
 /// Makes the datastore equal to a backup that [`plan`] has checked. Nobody else may write meanwhile. After an error,
-/// another call does the rest. `progress` gets the number of writes so far.
+/// another call does the rest. `progress` gets the number of writes so far before each further batch, which it may refuse.
 pub fn restore(
     backup: impl Read,
     store: &dyn KeyStore,
-    progress: &mut dyn FnMut(u64),
+    directories: &[String],
+    progress: &mut dyn FnMut(u64) -> Result<(), String>,
 ) -> Result<(), Error> {
     let (mut batch, mut bytes, mut done) = (Vec::new(), 0, 0);
     let mut send = |batch: Vec<Change>| {
+        if done > 0 && !batch.is_empty() {
+            progress(done).map_err(Error::Datastore)?;
+        }
         done += batch.len() as u64;
-        store.change(batch).map_err(Error::Datastore)?;
-        progress(done);
-        Ok(())
+        store.change(batch).map_err(Error::Datastore)
     };
-    differences(backup, store, |change| {
+    differences(backup, store, directories, |change| {
         bytes += change.value.as_ref().map_or(0, Vec::len);
         batch.push(change);
         if batch.len() < BATCH.0 && bytes < BATCH.1 {
@@ -91,6 +99,7 @@ pub fn restore(
 fn differences(
     backup: impl Read,
     store: &dyn KeyStore,
+    directories: &[String],
     mut each: impl FnMut(Change) -> Result<(), Error>,
 ) -> Result<Contents, Error> {
     let mut cursor = Cursor::new(store, 0);
@@ -98,7 +107,9 @@ fn differences(
         delete(&mut cursor, |key| key < &wanted.key[..], &mut each)?;
         let there = cursor.next_if(|key| key == wanted.key)?;
         let is_right = |there: &Entry| there.value == wanted.value && there.lasts();
-        if there.as_ref().is_some_and(is_right) || is_of_this_cluster(&wanted.key) {
+        let is_older =
+            is_replaced_by_import(&wanted.key, &wanted.value, there.as_ref(), directories);
+        if there.as_ref().is_some_and(is_right) || is_of_this_cluster(&wanted.key) || is_older {
             return Ok(());
         }
         each(Change {
@@ -111,6 +122,26 @@ fn differences(
     Ok(contents)
 }
 
+/// Whether this is a PersistentVolume whose claim has since been imported onto the storage, under the same name. Its pods would
+/// start on the old data. So the present volume stays; if there is none, the claim waits for `claims import`.
+pub(crate) fn is_replaced_by_import(
+    key: &[u8],
+    value: &[u8],
+    there: Option<&Entry>,
+    directories: &[String],
+) -> bool {
+    let name = key
+        .strip_prefix(VOLUMES)
+        .filter(|_| is_on_storage(value) == Some(false));
+    name.is_some_and(|name| match there {
+        Some(now) => {
+            is_on_storage(&now.value) == Some(true)
+                && read_claim_uid(&now.value) == read_claim_uid(value)
+        }
+        None => directories.iter().any(|one| one.as_bytes() == name),
+    })
+}
+
 /// Deletes the next keys, as long as the backup `lacks` them.
 fn delete(
     cursor: &mut Cursor<'_>,
@@ -118,7 +149,10 @@ fn delete(
     each: &mut impl FnMut(Change) -> Result<(), Error>,
 ) -> Result<(), Error> {
     while let Some(there) = cursor.next_if(&lacks)? {
-        if there.lasts() && !is_of_this_cluster(&there.key) {
+        // The volume that an import has saved is the only record of the old data.
+        let is_saved =
+            there.key.starts_with(VOLUMES) && read_claim_uid(&there.value) == Some("imported");
+        if there.lasts() && !is_of_this_cluster(&there.key) && !is_saved {
             each(Change {
                 key: there.key,
                 revision: there.revision,

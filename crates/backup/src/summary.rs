@@ -66,7 +66,9 @@ impl Summary {
 /// The size of some writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Weight {
-    /// The bytes of their requests, which is about what they take in a log.
+    /// Their number.
+    pub writes: u64,
+    /// The bytes of their requests, which is about what they take in etcd's log.
     pub sent: u64,
     /// About what they take in a database.
     pub stored: u64,
@@ -81,6 +83,7 @@ impl Weight {
         // etcd fills a page of 4 KiB to nine tenths, and puts at least two keys into one leaf.
         let record = (key.len() + value.len()) as u64 + 56;
         let in_leaf = (3686 / record).max(2);
+        self.writes += 1;
         self.sent += request;
         self.stored += (in_leaf * record).next_multiple_of(4096) / in_leaf;
         let place = self.largest.partition_point(|(other, _)| *other >= request);

@@ -169,7 +169,8 @@ pub fn facts(c: &Config) -> Facts {
         backing_device = backing.map(Backing::device), size = backing.and_then(Backing::size).map(format_size),
         resource = volume.map(|v| &*v.resource), device = volume.map(|v| &*v.device),
         mount_point = volume.map(|v| &*v.mount_point), port = storage.map(|s| s.port), class = storage.map(|s| &*s.class),
-        default_class = storage.map(|s| s.default_class), stop_timeout = storage.map(|s| s.stop_timeout),
+        default_class = storage.and_then(|s| s.default_class), stop_timeout = storage.map(|s| s.stop_timeout),
+        snapshot_schedule = storage.map(|s| spell(s.snapshot_schedule)), snapshot_keep = storage.map(|s| s.snapshot_keep),
         reclaim = storage.map(|s| if s.deletes { "delete" } else { "retain" }));
 
     put!("cluster", c.cluster; name);

@@ -209,12 +209,16 @@ pub struct Storage {
     pub port: u16,
     /// The name of the StorageClass.
     pub class: String,
-    /// Whether a claim without a class gets this one.
-    pub default_class: bool,
+    /// Whether a claim without a class gets this one. `None`: unless a person has chosen another.
+    pub default_class: Option<bool>,
     /// Whether the data of a new claim is deleted with the claim.
     pub deletes: bool,
     /// How long pods may take to end before a move.
     pub stop_timeout: Duration,
+    /// When all claims get a snapshot.
+    pub snapshot_schedule: Schedule,
+    /// How many of those stay.
+    pub snapshot_keep: u32,
 }
 
 impl Storage {

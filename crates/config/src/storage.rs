@@ -9,6 +9,7 @@ use toml::de::DeTable;
 use crate::places::STATE;
 use crate::reader::{Fault, Reader};
 use crate::schema::{AfterSb, Backing, Config, LossAction, NoCopyPolicy, Storage, Volume};
+use crate::upkeep::Schedule;
 use crate::{names, rules};
 
 /// mkfs.xfs refuses less than 300 MB.
@@ -182,11 +183,13 @@ pub(crate) fn read<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Option<Stor
         volume,
         port: r.port(s, "port").unwrap_or_default(),
         class: r.text(s, "class", check_class).unwrap_or_default(),
-        default_class: r.boolean(s, "default_class").unwrap_or_default(),
+        default_class: r.boolean(s, "default_class"),
         deletes: r.choice(s, "reclaim") == Some("delete"),
         stop_timeout: r
             .duration(s, "stop_timeout", Duration::ZERO, Duration::from_secs(600))
             .unwrap_or_default(),
+        snapshot_schedule: Schedule::named(r.choice(s, "snapshot_schedule")),
+        snapshot_keep: r.integer(s, "snapshot_keep").unwrap_or(1),
     })
 }
 

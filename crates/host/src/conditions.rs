@@ -22,6 +22,7 @@ pub const HANDLERS_OFF: Kind = Kind::degraded("handlers-off", "DRBD calls no han
 /// The node does not go on alone until its peer has confirmed its copy.
 pub const COPY_UNCONFIRMED: Kind = Kind::degraded("copy-unconfirmed", "A copy is not confirmed");
 
+const PROGRAM: &str = "/usr/bin/two-node-ha";
 const HELPER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
 /// All conditions. The volume is looked at only if `has_volume`; `now` is in Unix seconds.
@@ -43,11 +44,15 @@ pub fn find(paths: &Paths, config: &Config, has_volume: bool, now: u64) -> Vec<C
     all.extend(network::LastInterfaces::load(paths).find_conditions(paths, network::can_bind));
     all.extend(LastMove::load(paths).and_then(|last| last.raise(now)));
     all.extend(updates::find_conditions(paths));
-    let configured = paths
-        .accepted()
-        .metadata()
+    // The schedule has begun with the configuration, or with the package whose default it is.
+    let (file, program) = (
+        paths.accepted().metadata(),
+        paths.at(Path::new(PROGRAM)).metadata(),
+    );
+    let installed = program.map_or(0, |program| program.ctime());
+    let configured = file
         .ok()
-        .map(|file| file.mtime().unsigned_abs());
+        .map(|file| file.mtime().max(installed).unsigned_abs());
     all.extend(LastBackup::of(paths).condition(config.backup.schedule, configured, now));
     all.extend(
         has_volume

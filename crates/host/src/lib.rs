@@ -6,6 +6,7 @@
 
 pub mod backing_disk;
 pub mod certificates;
+pub mod claim_snapshots;
 pub mod claims_clone;
 pub mod conditions;
 pub mod connection;

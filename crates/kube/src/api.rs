@@ -6,6 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use two_node_ha_planner::printable::printable;
 
+use super::metadata::{each, text};
+
 /// Objects in one answer. It bounds the memory for a list.
 const PAGE: &str = "100";
 
@@ -98,6 +100,17 @@ pub(super) fn read<T: DeserializeOwned>(
             format!("the answer cannot be read: {error}"),
         )
     })
+}
+
+/// The kinds that the server has in this `apiVersion`.
+pub fn list_kinds(api: &dyn Api, version: &str) -> Result<Vec<String>, ApiError> {
+    let root = if version.contains('/') { "apis" } else { "api" };
+    match read::<Value>(api, &format!("/{root}/{version}"), &[]) {
+        Err(error) if error.status == Some(404) => Ok(Vec::new()),
+        found => Ok(each(&found?["resources"])
+            .map(|one| text(&one["kind"]))
+            .collect()),
+    }
 }
 
 /// All objects of a collection.

@@ -39,12 +39,19 @@ impl From<Object> for Claim {
             status,
         }: Object,
     ) -> Self {
+        // The API server repeats a dataSource there.
+        let origin = Some(&spec["dataSourceRef"])
+            .filter(|one| !one.is_null())
+            .unwrap_or(&spec["dataSource"]);
+        let is_clone = origin["kind"] == "PersistentVolumeClaim"
+            && text(&origin["apiGroup"]).is_empty()
+            && origin["namespace"].is_null();
         let wishes = [
             (spec["volumeMode"] == "Block", "a block volume"),
             (!spec["selector"].is_null(), "a selector"),
             (
-                !spec["dataSource"].is_null() || !spec["dataSourceRef"].is_null(),
-                "a dataSource",
+                !origin.is_null() && !is_clone,
+                "another dataSource than a claim of its namespace",
             ),
             (
                 !text(&spec["volumeAttributesClassName"]).is_empty(),
@@ -66,6 +73,8 @@ impl From<Object> for Claim {
                 metadata.annotations.mode.as_deref(),
             ),
             backup: backup::Mode::parse(metadata.annotations.backup.as_deref()),
+            may_be_unreplicated: metadata.annotations.unreplicated.as_deref() == Some("true"),
+            source: is_clone.then(|| format!("{}/{}", metadata.namespace, text(&origin["name"]))),
             namespace: metadata.namespace,
             name: metadata.name,
             uid: metadata.uid,

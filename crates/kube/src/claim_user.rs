@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use two_node_ha_planner::claims::FsGroup;
 use two_node_ha_planner::images::Name;
 use two_node_ha_planner::printable::printable;
 
@@ -45,6 +46,14 @@ pub(super) struct Spec {
     pub resources: Requirements,
     pub overhead: Resources,
     pub host_network: bool,
+    security_context: Identity,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Identity {
+    fs_group: Option<u32>,
+    run_as_user: Option<u32>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -56,6 +65,7 @@ pub(super) struct ContainerSpec {
     pub image: String,
     pub image_pull_policy: String,
     pub ports: Vec<HostPort>,
+    security_context: Identity,
 }
 
 /// A container's port on its node. In a pod with `hostNetwork`, the API server fills it in for each port.
@@ -289,11 +299,33 @@ impl ClaimUser {
             .filter_map(|one| one.state["waiting"]["reason"].as_str())
     }
 
+    /// Its `fsGroup`, if it has one.
+    pub(super) fn read_group(&self) -> Option<FsGroup> {
+        let own = &self.spec.security_context;
+        let users = self.spec.containers.iter();
+        Some(FsGroup {
+            group: own.fs_group?,
+            users: users
+                .filter_map(|one| one.security_context.run_as_user.or(own.run_as_user))
+                .collect(),
+        })
+    }
+
     /// The full names of its claims.
     pub fn list_claims(&self) -> impl Iterator<Item = String> {
+        self.select_claims(|_| true)
+    }
+
+    /// Those that it does not have read-only.
+    pub(super) fn list_written_claims(&self) -> impl Iterator<Item = String> {
+        self.select_claims(|source| source.persistent_volume_claim["readOnly"] != true)
+    }
+
+    fn select_claims(&self, is_meant: fn(&&Source) -> bool) -> impl Iterator<Item = String> {
         self.spec
             .volumes
             .iter()
+            .filter(is_meant)
             .filter_map(|source| match source.ephemeral {
                 Some(_) => Some(format!("{}-{}", self.metadata.name, source.name)),
                 None => source.persistent_volume_claim["claimName"]

@@ -125,6 +125,15 @@ impl KubeClient {
             .header("accept", "application/json")
     }
 
+    /// Creates an object in the form in which the API server stores its own kinds.
+    pub fn create_stored(&self, path: &str, value: &[u8]) -> Result<(), ApiError> {
+        let request = self
+            .prepare(path, &[])
+            .header("content-type", "application/vnd.kubernetes.protobuf");
+        self.send((&Method::POST, path), request, value.into(), WRITE)
+            .map(drop)
+    }
+
     /// Returns the body of a successful answer.
     fn send(
         &self,

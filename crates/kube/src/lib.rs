@@ -34,7 +34,7 @@ pub mod upgrade;
 pub mod watch;
 mod webhook;
 
-pub use api::{Api, ApiError, FromCache};
+pub use api::{Api, ApiError, FromCache, list_kinds};
 pub use client::KubeClient;
 pub use credentials::Credentials;
 pub use http::Method;

@@ -48,6 +48,8 @@ pub(super) struct OurAnnotations {
     pub mode: Option<String>,
     #[serde(rename = "two-node-ha/backup")]
     pub backup: Option<String>,
+    #[serde(rename = "two-node-ha/unreplicated")]
+    pub unreplicated: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

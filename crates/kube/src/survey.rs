@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use two_node_ha_config::{Node, Storage};
 use two_node_ha_node::claims_root;
-use two_node_ha_planner::claims::{Claim, Volume};
+use two_node_ha_planner::claims::{Claim, FsGroup, Volume};
 
 use super::api::{Api, ApiError};
 use super::claim;
@@ -86,6 +86,47 @@ impl Survey {
             .iter()
             .filter_map(move |claim| Some((claim, *volumes.get(&claim.volume)?)));
         named.filter(|(claim, volume)| claim.uid == volume.claim_uid)
+    }
+
+    /// The claims whose data is on one node's own disk, with their volumes. `storage` has none such.
+    pub fn list_local(&self, storage: Option<&Storage>) -> Vec<(&Claim, &Volume)> {
+        let root = storage.map(|own| claims_root(&own.volume.mount_point).display().to_string());
+        let is_local = |volume: &Volume| {
+            (volume.host.is_some() || volume.path.is_some())
+                && root
+                    .as_ref()
+                    .is_none_or(|root| volume.directory(root).is_none())
+        };
+        self.list_bound()
+            .filter(|(claim, volume)| !claim.is_scratch && is_local(volume))
+            .collect()
+    }
+
+    /// The full names of those that a pod has, and that nobody has accepted as such.
+    pub fn list_unreplicated(&self, storage: Option<&Storage>) -> Vec<String> {
+        let used: BTreeSet<_> = self.pods.iter().flat_map(ClaimUser::list_claims).collect();
+        let all = self
+            .list_local(storage)
+            .into_iter()
+            .filter(|(claim, _)| !claim.may_be_unreplicated);
+        all.map(|(claim, _)| claim.full_name())
+            .filter(|name| used.contains(name))
+            .collect()
+    }
+
+    /// For each claim the `fsGroup` of the newest pod that has one, and may write there.
+    pub fn list_groups(&self) -> BTreeMap<String, FsGroup> {
+        let mut pods = Vec::from_iter(
+            self.pods
+                .iter()
+                .filter_map(|pod| Some((pod, pod.read_group()?))),
+        );
+        pods.sort_by_key(|(pod, _)| (&pod.metadata.creation_timestamp, pod.uid()));
+        let all = pods.iter().flat_map(|(pod, group)| {
+            pod.list_written_claims()
+                .map(|claim| (claim, group.clone()))
+        });
+        all.collect()
     }
 
     /// The pods with one of these claims, also those without a node.

@@ -325,6 +325,12 @@ impl Paths {
         self.run().join("backup.lock")
     }
 
+    /// The lock of whatever takes, reads or deletes a snapshot of claims, or clones a claim.
+    #[must_use]
+    pub fn snapshot_lock(&self) -> PathBuf {
+        self.run().join("snapshot.lock")
+    }
+
     /// The directory with a link to each control group that a backup has frozen.
     #[must_use]
     pub fn frozen(&self) -> PathBuf {

@@ -34,14 +34,21 @@ pub enum Stage {
 /// The number by which an ESP packet names its key.
 pub type Spi = u32;
 
-/// 16 bytes for AES, and the 4 of salt that RFC 4106 adds.
-pub const KEY_LENGTH: usize = 20;
+/// What both nodes encrypt with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cipher {
+    AesGcm,
+    ChaChaPoly,
+}
 
 /// A key for one direction.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Key {
     pub spi: Spi,
-    pub material: [u8; KEY_LENGTH],
+    /// AES takes the first half.
+    pub material: [u8; 32],
+    /// As in RFC 4106 and RFC 7634.
+    pub salt: [u8; 4],
 }
 
 impl fmt::Debug for Key {
@@ -75,6 +82,8 @@ pub struct Offer {
     pub link: Link,
     /// `drbd.encrypt`
     pub is_wanted: bool,
+    /// As [`Side::prefers_chacha`].
+    pub prefers_chacha: bool,
     pub stage: Stage,
     pub receives: Vec<Spi>,
     /// The key that it wants to send with.
@@ -90,6 +99,7 @@ impl Offer {
         Self {
             link,
             is_wanted: false,
+            prefers_chacha: false,
             stage: Stage::Clear,
             receives: Vec::new(),
             next: None,
@@ -103,6 +113,8 @@ impl Offer {
 pub struct Side {
     pub link: Link,
     pub is_wanted: bool,
+    /// Whether it lacks AES instructions, and may use another cipher. That changes only with a boot, which ends its keys.
+    pub prefers_chacha: bool,
     pub stage: Stage,
     pub receives: Vec<Spi>,
     /// Two only if a change of the key was interrupted.
@@ -132,10 +144,21 @@ impl Side {
         Offer {
             link: self.link,
             is_wanted: self.is_wanted,
+            prefers_chacha: self.prefers_chacha,
             stage: self.stage,
             receives: self.receives.clone(),
             next: self.next.clone(),
             retired: held.copied().filter(|spi| !is_alive(spi)).collect(),
+        }
+    }
+
+    /// The same on both nodes, for a key that they begin to use now.
+    #[must_use]
+    pub fn choose_cipher(&self, theirs: &Offer) -> Cipher {
+        if self.prefers_chacha && theirs.prefers_chacha {
+            Cipher::ChaChaPoly
+        } else {
+            Cipher::AesGcm
         }
     }
 

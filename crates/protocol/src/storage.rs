@@ -1,6 +1,7 @@
 //! The messages about the storage for applications.
 
 use serde::{Deserialize, Serialize};
+use two_node_ha_planner::claims::FsGroup;
 use two_node_ha_planner::observation::{Drbd, Mount};
 use two_node_ha_planner::record::Trust;
 
@@ -14,7 +15,7 @@ pub enum Order {
     MendCopy,
     /// As [`Request::TrustCopy`](crate::control::Request::TrustCopy).
     TrustCopy,
-    /// From a backup that has its lock: watch its freeze and its clone.
+    /// From a backup or a snapshot that has its lock: watch its freeze and its clone.
     WatchBackup,
 }
 
@@ -60,6 +61,28 @@ pub enum ClaimsOrder {
         /// In bytes.
         size: u64,
     },
+    /// The same for a rollback, which shares the blocks of its snapshot, and has asked for the rest by [`Self::MakeRoom`].
+    ReserveShared {
+        /// Its name.
+        volume: String,
+        /// The full name of its claim.
+        claim: String,
+        /// In bytes.
+        size: u64,
+    },
+    /// Fail unless so many bytes belong to no claim and no snapshot. What an earlier command has staged is deleted.
+    MakeRoom {
+        /// How many.
+        bytes: u64,
+        /// Whether older snapshots of the schedule give way.
+        may_delete: bool,
+    },
+    /// Give the staged snapshot its name, if it has room. It needs none if it replaces these directories from before a rollback.
+    KeepSnapshot(Vec<String>),
+    /// Delete the snapshot of this name.
+    DeleteSnapshot(String),
+    /// Record that all files in this directory have this group.
+    NoteGroup(String, FsGroup),
     /// Record that the copy in this directory is complete.
     Complete(String),
     /// Delete this directory, if its copy is not complete, or if a restore has fetched it and no volume has it.
@@ -94,4 +117,7 @@ pub struct Usage {
     /// The part of the sum whose claims are gone.
     #[serde(default)]
     pub released: u64,
+    /// What the snapshots take of the rest.
+    #[serde(default)]
+    pub snapshots: u64,
 }

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use two_node_ha_disk::{io_error, private_directory};
-use two_node_ha_host::claims_clone::ClaimsClone;
 use two_node_ha_host::freezer::{self, Freeze};
 use two_node_ha_kube::{Api, claim_user};
-use two_node_ha_node::{Paths, claim_data};
+use two_node_ha_node::Paths;
 use two_node_ha_planner::claims::backup::group;
 
 use crate::cause;
@@ -25,8 +24,14 @@ const ATTEMPTS: u32 = 3;
 
 pub struct Cloning<'a> {
     pub paths: &'a Paths,
-    pub api: &'a dyn Api,
-    pub clone: ClaimsClone<'a>,
+    /// `None` if no pod has the sources.
+    pub api: Option<&'a dyn Api>,
+    /// Where a claim's files are.
+    pub source: &'a dyn Fn(&Saved) -> PathBuf,
+    /// The clones are made below this directory.
+    pub top: &'a Path,
+    /// Whether claims that share no pod are of one moment, too.
+    pub is_one_moment: bool,
     pub freeze_timeout: Duration,
     /// For the descriptions.
     pub spool: &'a File,
@@ -66,9 +71,15 @@ impl Cloning<'_> {
             .filter(|one| one.frozen)
             .map(|one| (&*one.claim, one))
             .collect();
+        let all = Vec::from_iter(
+            frozen
+                .keys()
+                .filter(|_| self.is_one_moment)
+                .map(|name| (*name).to_owned()),
+        );
         let together = group(
             frozen.keys().copied().collect(),
-            &Vec::from_iter(pods.values().map(|pod| &pod.claims[..])),
+            &Vec::from_iter(pods.values().map(|pod| &pod.claims[..]).chain([&all[..]])),
         );
         let live = wanted.iter().filter(|one| !one.frozen).map(|one| vec![one]);
         for claims in together
@@ -110,7 +121,12 @@ impl Cloning<'_> {
             .into_keys()
             .map(|uid| (uid, Pod::default()))
             .collect();
-        for pod in claim_user::list(self.api)? {
+        for pod in self
+            .api
+            .map(claim_user::list)
+            .transpose()?
+            .unwrap_or_default()
+        {
             pods.insert(
                 pod.uid().into(),
                 Pod {
@@ -141,7 +157,7 @@ impl Cloning<'_> {
                 self.call(
                     "rm",
                     &["-rf", "--one-file-system"],
-                    &[&one.locate(&self.clone.path())],
+                    &[&one.locate(self.top)],
                     self.watch,
                     |_| false,
                 )
@@ -155,8 +171,8 @@ impl Cloning<'_> {
 
     fn judge(&self, saved: &Saved) -> Result<Judged, Error> {
         Judge {
-            source: &claim_data(self.clone.0, &saved.volume),
-            clone: &saved.locate(&self.clone.path()),
+            source: &(self.source)(saved),
+            clone: &saved.locate(self.top),
             spool: self.spool,
             last: self.last,
             watch: self.watch,
@@ -173,22 +189,16 @@ impl Cloning<'_> {
     ) -> Result<Vec<Saved>, Error> {
         // The disk is waited for before the freeze.
         for one in claims {
-            visit(&claim_data(self.clone.0, &one.volume), self.watch, |_| {
-                Ok(())
-            })?;
-            let target = one.locate(&self.clone.path());
+            visit(&(self.source)(one), self.watch, |_| Ok(()))?;
+            let target = one.locate(self.top);
             target
                 .parent()
                 .map_or(Ok(()), private_directory)
                 .map_err(io_error("prepare", &target))?;
         }
-        self.call(
-            "sync",
-            &["--file-system"],
-            &[self.clone.0],
-            self.watch,
-            |_| false,
-        )?;
+        self.call("sync", &["--file-system"], &[self.top], self.watch, |_| {
+            false
+        })?;
 
         let names: BTreeSet<_> = claims
             .iter()
@@ -213,6 +223,9 @@ impl Cloning<'_> {
             cloned.longest_freeze = cloned.longest_freeze.max(began.elapsed());
         }
         let (described, now) = (described?, freezer::list_pods(self.paths));
+        if self.api.is_none() {
+            return Ok(described);
+        }
         if now.keys().any(|uid| !pods.contains_key(uid)) {
             pods.extend(self.list_pods()?);
         }
@@ -241,7 +254,7 @@ impl Cloning<'_> {
             std::thread::sleep(Duration::from_millis(2));
         }
         for one in claims {
-            let source = claim_data(self.clone.0, &one.volume);
+            let source = (self.source)(one);
             described.push(Saved {
                 description: Some(describe(&source, self.spool, watch)?),
                 ..Saved::clone(one)
@@ -252,7 +265,7 @@ impl Cloning<'_> {
             self.call(
                 "cp",
                 &["--archive", "--reflink=always", "--no-target-directory"],
-                &[&source, &one.locate(&self.clone.path())],
+                &[&source, &one.locate(self.top)],
                 watch,
                 has_vanished,
             )?;

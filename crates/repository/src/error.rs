@@ -50,7 +50,7 @@ pub enum Error {
     ScratchFull(PathBuf),
     #[error("cp has not cloned it as it is: in the clone, {0}")]
     BadClone(String),
-    #[error("the storage has left this node. The next backup goes on from the voter")]
+    #[error("the storage has left this node. `two-node-ha status` names the voter")]
     StorageLeft,
     #[error("the storage has too little room for what the pods may overwrite meanwhile. Free {} there, or grow it: two-node-ha-storage(7)", rounded_size(*.0))]
     NoRoom(u64),
@@ -72,6 +72,8 @@ pub enum Error {
         "pods have started or were thawed, or files were replaced, each time while it was cloned"
     )]
     Disturbed,
+    #[error("cloning {0}: {1}")]
+    NotCloned(String, String),
     #[error("the backup {0} lacks {1}")]
     Partial(String, String),
 }

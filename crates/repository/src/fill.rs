@@ -114,10 +114,8 @@ impl Filling<'_> {
         let snapshot = self.backup.claims_snapshot.as_ref();
         let snapshot = snapshot
             .ok_or_else(|| self.refuse(saved, "the snapshot of the claims is gone".into()))?;
-        let (aside, top) = (data.with_file_name("fetched"), saved.locate(data));
-        clear(data)
-            .and_then(|()| tree::remove_if_there(&aside))
-            .map_err(io_error("empty", data))?;
+        let top = saved.locate(data);
+        empty(data)?;
 
         let (inside, watch) = (saved.locate(Path::new("/")), &|| self.watch());
         let restore = [
@@ -154,12 +152,7 @@ impl Filling<'_> {
             Some(_) => self.compare(saved, &top)?,
             None => self.count(saved, &top)?,
         }
-        // It was made below `data`, so it has that quota.
-        effects::rename(&top, &aside)
-            .and_then(|()| clear(data))
-            .and_then(|()| effects::rename(&aside, data))
-            .and_then(|()| Ok(rustix::fs::syncfs(File::open(data)?)?))
-            .map_err(|why| io_error("put the files into", data)(why).into())
+        put_in_place(&top, data)
     }
 
     fn fetch_sparse(
@@ -258,6 +251,24 @@ impl Filling<'_> {
             .then_some(())
             .ok_or_else(|| self.refuse(saved, why()))
     }
+}
+
+const ASIDE: &str = "fetched";
+
+/// Deletes what an earlier try has left in a claim's `data`.
+pub(crate) fn empty(data: &Path) -> Result<(), Error> {
+    let emptied = clear(data).and_then(|()| tree::remove_if_there(&data.with_file_name(ASIDE)));
+    Ok(emptied.map_err(io_error("empty", data))?)
+}
+
+/// Makes `top` the claim's `data`, and flushes it. It was made below `data`, so it has that quota.
+pub(crate) fn put_in_place(top: &Path, data: &Path) -> Result<(), Error> {
+    let aside = data.with_file_name(ASIDE);
+    effects::rename(top, &aside)
+        .and_then(|()| clear(data))
+        .and_then(|()| effects::rename(&aside, data))
+        .and_then(|()| Ok(rustix::fs::syncfs(File::open(data)?)?))
+        .map_err(|why| io_error("put the files into", data)(why).into())
 }
 
 fn measure_filled(saved: &Saved) -> u64 {

@@ -1,4 +1,4 @@
-//! Backups of the datastore and the claims in a repository of restic.
+//! Backups of the datastore and the claims in a repository of restic, and [clones](cloner) of claims that stay on the storage.
 //!
 //! A backup is two snapshots that share a tag. The first has `/claims/NAMESPACE/NAME`. The second has `/datastore.tar`,
 //! `/claims.json` and `/descriptions`, and is made only if the first is sound: restic also leaves a snapshot when it has
@@ -10,6 +10,7 @@
 
 pub mod catalog;
 mod cause;
+pub mod cloner;
 mod cloning;
 mod descriptions;
 pub mod environment;
@@ -24,7 +25,7 @@ mod program;
 mod restic;
 pub mod retention;
 mod secrets;
-mod selection;
+pub mod selection;
 pub mod send;
 pub mod sender;
 mod upkeep;

@@ -1,15 +1,25 @@
-//! Which claims a backup has to have.
+//! Which claims a backup or a snapshot has to have.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use two_node_ha_kube::{Api, ApiError, claim, claim_template};
+use two_node_ha_planner::claims::Claim;
 use two_node_ha_planner::claims::backup::Mode;
 use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
 
 use crate::manifest::{Manifest, Saved};
 
+pub fn is_backed_up(claim: &Claim) -> bool {
+    !claim.is_scratch && claim.backup != Some(Mode::Off)
+}
+
 /// A claim that has lost its data, or waits for it, is missing: a backup without it must not push out one that has it.
-pub fn select(api: &dyn Api, entries: &[Entry], root: &str) -> Result<Manifest, ApiError> {
+pub fn select(
+    api: &dyn Api,
+    entries: &[Entry],
+    root: &str,
+    is_meant: &dyn Fn(&Claim) -> bool,
+) -> Result<Manifest, ApiError> {
     let (volumes, mut templates, mut manifest) = (
         claim::list_volumes(api)?,
         claim_template::list(api)?,
@@ -22,10 +32,7 @@ pub fn select(api: &dyn Api, entries: &[Entry], root: &str) -> Result<Manifest, 
         .filter(|one| one.state == State::NoVolume || one.volume.starts_with(RESTORING))
         .map(|one| &one.claim)
         .collect();
-    for claim in claim::list(api)?
-        .iter()
-        .filter(|one| !one.is_scratch && one.backup != Some(Mode::Off))
-    {
+    for claim in claim::list(api)?.iter().filter(|one| is_meant(one)) {
         let (name, volume) = (
             claim.full_name(),
             volumes

@@ -15,8 +15,8 @@ use two_node_ha_disk::{atomic, effects, io_error, private_directory, remove_file
 use two_node_ha_host::claims_clone::ClaimsClone;
 use two_node_ha_host::lock;
 use two_node_ha_kube::Api;
-use two_node_ha_node::claims_root;
 use two_node_ha_node::clock;
+use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::listing::Entry;
 
 use crate::catalog::{Backup, Catalog};
@@ -26,7 +26,7 @@ use crate::inventory::Inventory;
 use crate::manifest::{CLAIMS, DATASTORE, DESCRIPTIONS, MANIFEST, Manifest};
 use crate::program::Output;
 use crate::restic::Restic;
-use crate::selection::select;
+use crate::selection::{is_backed_up, select};
 use crate::sender::Sender;
 use crate::upkeep::Upkeep;
 use crate::{descriptions, fetch, judging, locks};
@@ -85,6 +85,7 @@ impl Job<'_> {
                 api,
                 entries,
                 &claims_root(&storage.volume.mount_point).to_string_lossy(),
+                &is_backed_up,
             )?;
             let wanted = manifest.clone();
             let point = self.restic.paths.at(&storage.volume.mount_point);
@@ -194,8 +195,10 @@ impl Job<'_> {
         say("cloning the claims");
         let cloned = Cloning {
             paths,
-            api,
-            clone,
+            api: Some(api),
+            source: &|saved| claim_data(clone.0, &saved.volume),
+            top: &top,
+            is_one_moment: false,
             freeze_timeout: self.config.backup.freeze_timeout,
             spool,
             last,

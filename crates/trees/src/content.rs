@@ -59,6 +59,22 @@ pub(crate) fn measure_holes(top: &Path, entry: &Entry) -> io::Result<u64> {
     Ok(entry.length.saturating_sub(data))
 }
 
+/// Passes on the start and the length of each range of the disk that a file has. A file that has vanished has none.
+pub fn visit_extents(
+    top: &Path,
+    entry: &Entry,
+    mut each: impl FnMut(u64, u64),
+) -> Result<(), Error> {
+    let visited = open(top, entry, OFlags::RDONLY).and_then(|file| {
+        fiemap::Fiemap::new(file)
+            .try_for_each(|extent| extent.map(|one| each(one.fe_physical, one.fe_length)))
+    });
+    match visited {
+        Err(error) if has_vanished(&error) => Ok(()),
+        visited => Ok(visited.map_err(io_error("read the extents of", &entry.locate(top)))?),
+    }
+}
+
 fn is_zero(block: &[u8]) -> bool {
     *block == ZEROS[..block.len()]
 }

@@ -13,6 +13,7 @@ mod compare;
 mod content;
 mod entry;
 mod error;
+mod group;
 mod mend;
 #[cfg(feature = "testing")]
 #[allow(clippy::unwrap_used, reason = "a part of tests")]
@@ -21,9 +22,10 @@ mod stream;
 mod walk;
 
 pub use compare::{Aspect, Pair, pair};
-pub use content::{Digests, GoOn, dig_holes, digest, write_sparse};
+pub use content::{Digests, GoOn, dig_holes, digest, visit_extents, write_sparse};
 pub use entry::{Attribute, Entry, Room};
 pub use error::Error;
+pub use group::set_group;
 pub use mend::create_sparse;
 pub use stream::{Reader, Writer};
 pub use walk::{Walk, is_unchanged};

@@ -248,3 +248,45 @@ fn an_adoption_that_is_cut_anywhere_ends_with_the_claim_on_its_data() {
         }
     }
 }
+
+#[test]
+fn a_claim_in_use_on_a_nodes_own_disk_is_a_condition_until_it_is_annotated() {
+    let site = Site::new();
+    let mut api = ScriptedApi {
+        pods: vec![user("haone", "grows")],
+        ..site.api()
+    };
+    for name in ["local", "idle"] {
+        api.add_with_volume(
+            pod(name, "hatwo", "StatefulSet"),
+            json!({"hostPath": {"path": "/var/snap/microk8s/common/x"}}),
+        );
+    }
+    api.pods.pop();
+    let all = site.turn(&api).unwrap().conditions;
+    let found = expect_raised("claim-unreplicated", &all);
+    assert!(
+        found.what.ends_with(": shop/local") && found.advice().contains("claims import shop/local"),
+        "{found:?}"
+    );
+    api.claims[2]["metadata"]["annotations"] = json!({"two-node-ha/unreplicated": "true"});
+    assert!(!site.turn(&api).unwrap().conditions.contains(&found));
+}
+
+#[test]
+fn a_new_claim_has_the_group_of_its_pod_before_it_has_a_volume_and_a_reader_changes_nothing() {
+    use std::os::unix::fs::MetadataExt as _;
+    let site = Site::new();
+    let mut api = ScriptedApi {
+        pods: vec![user("", "new"), user("haone", "grows")],
+        ..site.api()
+    };
+    let group = site.point().metadata().unwrap().gid();
+    api.pods.iter_mut().for_each(|pod| {
+        pod["spec"]["securityContext"] = json!({"fsGroup": group, "runAsUser": 999})
+    });
+    assert_eq!(site.turn(&api).unwrap().chores.len(), 1);
+    assert_eq!(site.directories().measure("pvc-new").unwrap().mode, "2777");
+    api.pods[1]["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = true.into();
+    assert_eq!(site.turn(&api).unwrap().chores, []);
+}

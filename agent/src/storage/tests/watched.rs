@@ -88,6 +88,8 @@ fn scale_of_claims_list() {
             runner: &Scripted::new(),
             quota: &Limits::default(),
             is_served: &|| true,
+            snapshots: &Default::default(),
+            is_cloning: &|| false,
         };
         let all = provisioner.carry_out(&ClaimsOrder::Look).unwrap();
         assert!(all.len() >= 20 && all.iter().all(|one| one.pods.len() == 1));

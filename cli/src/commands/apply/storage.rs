@@ -164,8 +164,13 @@ pub fn add(options: &Options, this: &ThisNode, typed: &[Overwrite]) -> Result<Ou
     })
     .map_err(|why| why.to_string())?;
     outln!(
-        "the storage is mounted. A claim gets it by `storageClassName: {}`",
-        storage.class
+        "the storage is mounted. A claim gets it by `storageClassName: {}`{}",
+        storage.class,
+        if storage.default_class == Some(false) {
+            ""
+        } else {
+            ", or by naming no class unless you have chosen another default"
+        }
     );
     Ok(Outcome::Done)
 }

@@ -148,7 +148,7 @@ fn describe_storage(c: &Config) -> String {
         "{}, port {}; {}class {}, which {} the data of a deleted claim",
         describe_volume(&storage.volume),
         storage.port,
-        if storage.default_class {
+        if storage.default_class != Some(false) {
             "the default "
         } else {
             ""

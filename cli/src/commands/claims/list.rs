@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use two_node_ha_kube::survey::Survey;
 use two_node_ha_planner::claims::listing::{Entry, State};
 use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::storage::ClaimsOrder;
@@ -15,6 +16,16 @@ use crate::table::{size, table};
 /// The version of the JSON.
 const VERSION: u32 = 1;
 
+/// A claim on one node's own disk.
+#[derive(serde::Serialize)]
+struct Local {
+    claim: String,
+    class: String,
+    node: Option<String>,
+    accepted: bool,
+    pods: Vec<String>,
+}
+
 pub fn run(site: &Site, as_json: bool) -> Result<(), Failure> {
     let all = if super::is_served_here(site)? {
         site.agent().list_claims(ClaimsOrder::Look)?
@@ -23,18 +34,75 @@ pub fn run(site: &Site, as_json: bool) -> Result<(), Failure> {
             .list_claims(Duration::from_secs(60))
             .map_err(|why| format!("listing the claims: {why}. Run this on {}", site.peer.name))?
     };
+    let local = list_local(site)
+        .inspect_err(|why| {
+            errln!("warning: it is NOT KNOWN which claims are on a node's own disk: {why}")
+        })
+        .ok();
     let text = if as_json {
-        output::json(&json!({"format": VERSION, "claims": all}))?
+        output::json(&json!({"format": VERSION, "claims": all, "unreplicated": local}))?
     } else {
-        describe(&all)
+        describe(&all) + &describe_local(&local.unwrap_or_default())
     };
     outln!("{}", text.trim_end());
     Ok(())
 }
 
+fn list_local(site: &Site) -> Result<Vec<Local>, String> {
+    let survey = Survey::read_beside(&*site.kube()?, Vec::new())?;
+    let all = survey
+        .list_local(site.config.storage.as_ref())
+        .into_iter()
+        .map(|(claim, volume)| Local {
+            claim: claim.full_name(),
+            class: claim.class.clone(),
+            node: volume.host.clone(),
+            accepted: claim.may_be_unreplicated,
+            pods: survey
+                .list_users([claim])
+                .iter()
+                .map(|pod| pod.name())
+                .collect(),
+        });
+    Ok(all.collect())
+}
+
+fn describe_local(all: &[Local]) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let rows = all.iter().map(|one| {
+        let accepted = if one.accepted { "yes" } else { "no" };
+        [
+            &one.claim,
+            &one.class,
+            one.node.as_deref().unwrap_or("any"),
+            accepted,
+            &join_pods(&one.pods),
+        ]
+        .map(show_cell)
+    });
+    format!(
+        "\nNOT REPLICATED, and in no backup:\n{}to move one onto the storage: two-node-ha claims import CLAIM",
+        table(["CLAIM", "CLASS", "NODE", "ACCEPTED", "PODS"], rows)
+    )
+}
+
+fn join_pods(pods: &[String]) -> String {
+    Vec::from_iter(pods.iter().filter_map(|pod| pod.rsplit('/').next())).join(",")
+}
+
+fn show_cell(cell: &str) -> String {
+    if cell.is_empty() {
+        "-".into()
+    } else {
+        printable(cell).into_owned()
+    }
+}
+
 fn describe(all: &[Entry]) -> String {
     if all.is_empty() {
-        return "the storage has no claim".into();
+        return "the storage has no claim\n".into();
     }
     let rows = all.iter().map(|one| {
         let [used, files, owner] = one.content.as_ref().map_or_else(Default::default, |has| {
@@ -44,11 +112,6 @@ fn describe(all: &[Entry]) -> String {
                 format!("{} {}", has.owner, has.mode),
             ]
         });
-        let pods: Vec<_> = one
-            .pods
-            .iter()
-            .filter_map(|pod| pod.rsplit('/').next())
-            .collect();
         [
             &one.claim,
             one.state.name(),
@@ -57,15 +120,9 @@ fn describe(all: &[Entry]) -> String {
             &files,
             &owner,
             &one.volume,
-            &pods.join(","),
+            &join_pods(&one.pods),
         ]
-        .map(|cell| {
-            if cell.is_empty() {
-                "-".into()
-            } else {
-                printable(cell).into_owned()
-            }
-        })
+        .map(show_cell)
     });
     let hints = [
         (

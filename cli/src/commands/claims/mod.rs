@@ -1,5 +1,6 @@
 //! `two-node-ha claims`: the claims on the storage.
 
+mod chore;
 mod copy;
 mod describe;
 mod error;
@@ -14,8 +15,10 @@ mod tests;
 use std::time::Duration;
 
 use two_node_ha_config::VolumeKind;
+use two_node_ha_planner::claims::Chore;
 
 use super::pair::{Options, selected_node};
+use super::snapshots::Session;
 use crate::config_file::{Selection, site};
 use crate::failure::Failure;
 use crate::health::picture_of;
@@ -25,7 +28,7 @@ use situation::Import;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {
-    /// List the claims on the storage with their use, and the data that has no claim
+    /// List the claims on the storage with their use, the data that has no claim, and the claims on a node's own disk
     List {
         /// Print JSON
         #[arg(long)]
@@ -39,6 +42,15 @@ pub enum Command {
     /// for the rest, and compares. The claim keeps its name, and the old data is not deleted. Run it on the voter, and
     /// again if it is interrupted.
     Import(ImportArgs),
+    /// Clone a claim, apply a pod's group to it, or take the snapshot that is due, for the agent
+    #[command(hide = true)]
+    Chore {
+        /// In JSON
+        #[arg(value_parser = |text: &str| serde_json::from_str::<Chore>(text))]
+        chore: Chore,
+        #[command(flatten)]
+        selection: Selection,
+    },
     /// Describe the files below the current directory, for an import
     #[command(hide = true)]
     Describe {
@@ -85,6 +97,9 @@ pub fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List { json, selection } => list::run(&site(selection)?, *json),
         Command::Import(args) => import(args),
+        Command::Chore { chore, selection } => {
+            chore::run(&Session::open(&site(selection)?)?, chore)
+        }
         Command::Describe { digests } => describe::run(*digests).map_err(Failure::of),
         Command::Relay { words } => rsync::relay(words),
     }

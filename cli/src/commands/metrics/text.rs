@@ -196,6 +196,11 @@ fn storage(out: &mut Text, own: &StorageStatus) {
         own.usage.map(|usage| usage.claimed),
     );
     out.value(
+        "storage_snapshot_bytes",
+        "The room of all snapshots together.",
+        own.usage.map(|usage| usage.snapshots),
+    );
+    out.value(
         "storage_capacity_bytes",
         "What can be claimed in all.",
         own.usage.map(|usage| usage.capacity),

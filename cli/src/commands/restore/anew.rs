@@ -35,11 +35,11 @@ pub fn check_pair(pair: &PairStatus) -> Result<(), String> {
     }
 }
 
-/// What is left to a person, because only the revisions of etcd can be made to go on.
+/// What follows, because only the revisions of etcd can be made to go on.
 pub fn afterwards(config: &Config) -> Option<&'static str> {
     (config.k8s.datastore() != Database::Etcd).then_some(
         "An empty k8s-dqlite counts its revisions from 1, and a pod that watches the API (DNS, the network, operators) may \
-         see no change until it starts again: afterwards reboot both nodes, one after the other, and any workers.",
+         see no change until it starts again: afterwards each container with a service account's token restarts. Reboot any workers yourself.",
     )
 }
 

@@ -7,7 +7,7 @@ use two_node_ha_repository::manifest::is_claim_name;
 
 use crate::commands::{pair, typed};
 
-/// List the backups, or restore a backup: all of it, or single PersistentVolumeClaims
+/// List the backups, or restore a backup: all of it, one namespace, or single PersistentVolumeClaims
 ///
 /// The command checks the backup, shows what would be added, changed and deleted, and asks. Kubernetes' API is off on both nodes
 /// meanwhile, and what the datastore has now is kept as another backup. It logs in to the other node by ssh. If it is
@@ -15,13 +15,14 @@ use crate::commands::{pair, typed};
 /// datastore that is damaged, missing or full is replaced by an empty one, and its files are kept.
 ///
 /// A backup in the repository also has the claims, and is restored on the voter. Their files are fetched and compared
-/// first; then their pods restart, and the data from before is kept. With --claim nothing else is touched. See
-/// two-node-ha-backup(7).
+/// first; then their pods restart, and the data from before is kept. With --claim nothing else is touched.
+///
+/// With --namespace the API stays on, and only what that namespace lacks is added. See two-node-ha-backup(7).
 #[derive(Debug, Clone, clap::Args)]
 // A script whose variable is empty must not take the list for a restore.
 #[command(
     group = clap::ArgGroup::new("what").multiple(true).args(["backup", "cancel"]),
-    group = clap::ArgGroup::new("work").multiple(true).requires("what").args(["claim", "only", "size", "yes", "dry_run", "ssh", "here", "new_tokens", "replace"])
+    group = clap::ArgGroup::new("work").multiple(true).requires("what").args(["claim", "namespace", "only", "size", "yes", "dry_run", "ssh", "here", "new_tokens", "replace"])
 )]
 pub struct Args {
     /// A file of `two-node-ha backup` or of `etcdctl snapshot save`, the name of a backup in the repository, or `latest`
@@ -29,6 +30,9 @@ pub struct Args {
     /// Restore only this claim, which may be repeated; its namespace is `default` unless one is given
     #[arg(long, value_name = "[NAMESPACE/]NAME", value_parser = parse_claim, conflicts_with_all = ["only", "here", "new_tokens", "replace", "ssh"])]
     pub claim: Vec<String>,
+    /// Restore only what this namespace lacks, with its claims, while the API and all other namespaces go on
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["claim", "only", "here", "new_tokens", "replace", "ssh", "cancel"])]
+    pub namespace: Option<String>,
     /// Leave that claim as it is, and create this one with its files, in the same namespace unless one is given
     #[arg(long = "as", value_name = "[NAMESPACE/]NAME", requires = "claim", value_parser = |name: &str| parse_claim(name).map(|_| name.to_owned()))]
     pub new_name: Option<String>,
@@ -66,7 +70,7 @@ pub enum Part {
     Claims,
 }
 
-fn parse_claim(typed: &str) -> Result<String, &'static str> {
+pub fn parse_claim(typed: &str) -> Result<String, &'static str> {
     let name = if typed.contains('/') {
         typed.into()
     } else {

@@ -20,7 +20,7 @@ use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair::ThisNode;
 use crate::site::Site;
-use crate::tasks::{Configuration, HERE, NodeState, Nodes, THERE};
+use crate::tasks::{Configuration, HERE, NodeState, Nodes, THERE, Task};
 use crate::token_keys;
 use crate::workloads::drain;
 
@@ -69,8 +69,10 @@ pub fn run(
             "backup"
         }
     );
-    if let Some(left) = anew::afterwards(&site.config).filter(|_| work.empties()) {
-        errln!("warning: {left}");
+    if work.leaves_watchers_behind() {
+        errln!(
+            "warning: if the cluster has workers, reboot them: their programs may see no change of the API until then"
+        );
     }
     serving::until_serving(site, &site.me.name)?;
     // The backup may be from a time when a node was marked as off. Both run now.
@@ -122,7 +124,11 @@ fn show_plan<'a>(
         );
     }
     target.cluster.check(&backup.summary, is_other, config)?;
-    let plan = match target.answers.then(|| source.compare(site)).transpose() {
+    let plan = match target
+        .answers
+        .then(|| source.compare(site, &[]))
+        .transpose()
+    {
         Err(why) if !args.replace => {
             return Err(format!(
                 "{why}\nIf that lasts, --replace does without a backup of what it has now"
@@ -189,6 +195,7 @@ fn show_plan<'a>(
         anew,
         token_keys,
         pods: &backup.summary.pods,
+        directories: Default::default(),
     }))
 }
 
@@ -228,6 +235,22 @@ pub fn put_into_service(
         );
     }
     let kept = order::restore(&nodes, seen.map(|node| node.restoring), data)?;
+    // Only now: one of them may carry the administrator's connection.
+    for node in [HERE, THERE]
+        .into_iter()
+        .filter(|node| data.leaves_watchers_behind() && (!args.here || *node == HERE))
+    {
+        outln!(
+            "restarting the containers that may watch the API on {}",
+            nodes.names[node]
+        );
+        if let Err(why) = nodes.ask(node, &Task::EndWatchers) {
+            errln!(
+                "warning: {why}. They may see no change until you reboot {}",
+                nodes.names[node]
+            );
+        }
+    }
     restart_manager(site, &nodes, args.here);
     Ok(kept)
 }
@@ -286,7 +309,7 @@ fn check_nodes(site: &Site, seen: &[NodeState; 2], is_alone: bool) -> Result<(),
 }
 
 /// An API server may not understand the objects of a newer one, or of a much older one.
-fn versions(
+pub fn versions(
     then: Option<&str>,
     now: Option<&str>,
     config: &Config,

@@ -3,11 +3,12 @@
 mod anew;
 mod args;
 mod cancel;
-mod claims;
+pub(super) mod claims;
 mod cluster;
 pub(super) mod datastore;
 mod latest;
 mod list;
+mod namespace;
 pub(super) mod order;
 mod repository;
 mod target;
@@ -20,6 +21,7 @@ use super::pair;
 use crate::failure::Failure;
 pub use args::Args;
 use args::Part;
+pub(super) use args::parse_claim;
 use latest::LATEST;
 use work::Source;
 pub(super) use work::wait_for_datastore;
@@ -53,5 +55,8 @@ pub fn run(args: &Args) -> Result<(), Failure> {
         .into());
     }
     let source = Source::open(&this.site, &file).map_err(refuse)?;
-    datastore::run(args, this, source, None).map(drop)
+    match &args.namespace {
+        Some(name) => namespace::run(args, &this.site, (name, &source), None),
+        None => datastore::run(args, this, source, None).map(drop),
+    }
 }

@@ -32,6 +32,11 @@ pub trait Data {
     /// Makes the datastore equal to the backup that is being restored.
     fn write(&self) -> Result<(), String>;
 
+    /// Whether the revisions have begun anew, so that programs that watch the API may see no change.
+    fn leaves_watchers_behind(&self) -> bool {
+        false
+    }
+
     /// Ends the pods that would run beside those of the backup. An API server that runs has the kubelets start those at once.
     fn end_replacements(&self, _nodes: &Nodes<'_>) -> Result<(), String> {
         Ok(())

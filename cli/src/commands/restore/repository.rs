@@ -12,17 +12,16 @@ use two_node_ha_repository::sender::Sender;
 use two_node_ha_repository::{Restic, fetch, shorten};
 
 use super::args::{Args, Part};
-use super::claims::{Error, Restore, Wanted};
-use super::datastore;
+use super::claims::{Error, Restore, choose, show};
 use super::latest::{self, LATEST};
 use super::work::Source;
+use super::{datastore, namespace};
 use crate::backup::repository;
 use crate::backup::whole::lock_backups;
 use crate::commands::confirmed;
 use crate::failure::Failure;
 use crate::pair::{ThisNode, lock_and_ask_peer};
 use crate::site::Site;
-use crate::table::{size, table};
 use crate::waiting::waiting_for;
 use crate::workloads::claim_pods::ClaimPods;
 
@@ -57,6 +56,7 @@ pub fn run(args: &Args, this: &ThisNode, typed: &str) -> Result<(), Failure> {
     );
     if args.only == Some(Part::Datastore)
         || is_all
+            && args.namespace.is_none()
             && args.only.is_none()
             && site.config.storage.is_none()
             && manifest == Manifest::default()
@@ -68,7 +68,16 @@ pub fn run(args: &Args, this: &ThisNode, typed: &str) -> Result<(), Failure> {
         backup,
         descriptions: descriptions.as_ref(),
     };
-    let mut wanted = choose(args, backup, &manifest).map_err(refuse)?;
+    let origin = format!("{name} {}", backup.uid);
+    let mut wanted =
+        choose(&origin, &manifest, &args.claim, args.new_name.as_deref()).map_err(|why| {
+            refuse(format!(
+                "{why}. `two-node-ha restore {name} --dry-run` shows the backup's claims"
+            ))
+        })?;
+    if let Some(namespace) = &args.namespace {
+        wanted.retain(|one| one.name.split('/').next() == Some(namespace));
+    }
     for one in &mut wanted {
         let (quota, given) = (
             filling.measure(one.saved).map_err(refuse)?,
@@ -76,7 +85,15 @@ pub fn run(args: &Args, this: &ThisNode, typed: &str) -> Result<(), Failure> {
         );
         (one.quota.ample, one.quota.least) = (quota.ample.max(given), quota.least.max(given));
     }
-    show(&wanted, &manifest, args.new_name.is_some());
+    if wanted.iter().any(|one| one.saved.description.is_none()) {
+        errln!(
+            "warning: this backup is of version 0.4.0, and has no description of the files. Only their content, number and length can be compared"
+        );
+    }
+    if let Some(name) = &args.namespace {
+        return namespace::run(args, site, (name, &source), Some((wanted, &filling)));
+    }
+    show("backup", &wanted, &manifest, args.new_name.is_some());
     let storage = site
         .config
         .storage
@@ -133,6 +150,7 @@ pub fn run(args: &Args, this: &ThisNode, typed: &str) -> Result<(), Failure> {
         .and_then(|()| restore.replace())
         .map_err(|why| unfinished(why.to_string()))?;
     let late = |why| format!("the data is restored; do not run this again. {why}");
+    restore.show_kept().map_err(late)?;
     let mut left = restore.list_unrestored().map_err(late)?;
     left.extend(manifest.missing.keys().filter(|_| is_all).cloned());
     if !left.is_empty() {
@@ -169,65 +187,4 @@ fn find(restic: &Restic<'_>, name: &str, site: &Site) -> Result<Backup, Error> {
                 "the repository has no backup {name}. `two-node-ha restore` lists them"
             ))
         })
-}
-
-fn choose<'a>(
-    args: &Args,
-    backup: &Backup,
-    manifest: &'a Manifest,
-) -> Result<Vec<Wanted<'a>>, String> {
-    if let Some(name) = args
-        .claim
-        .iter()
-        .find(|name| !manifest.claims.iter().any(|one| one.claim == **name))
-    {
-        return Err(format!(
-            "the backup has no claim {name}. `two-node-ha restore {} --dry-run` shows those that it has",
-            backup.name
-        ));
-    }
-    let new_name = match (&args.new_name, &args.claim[..]) {
-        (None, _) => None,
-        (Some(name), [_]) if name.contains('/') => Some(name.clone()),
-        (Some(name), [old]) => old
-            .split_once('/')
-            .map(|(namespace, _)| format!("{namespace}/{name}")),
-        _ => return Err("--as takes one --claim".into()),
-    };
-    let chosen = manifest
-        .claims
-        .iter()
-        .filter(|one| args.claim.is_empty() || args.claim.contains(&one.claim));
-    Ok(chosen
-        .map(|saved| Wanted::new(backup, saved, new_name.as_deref()))
-        .collect())
-}
-
-fn show(wanted: &[Wanted<'_>], manifest: &Manifest, is_new: bool) {
-    let rows = wanted.iter().map(|one| {
-        [
-            one.name.clone(),
-            one.saved.files.to_string(),
-            size(one.saved.bytes),
-            size(one.saved.size),
-        ]
-    });
-    out!("{}", table(["CLAIM", "FILES", "USED", "SIZE"], rows));
-    if wanted.iter().any(|one| one.saved.description.is_none()) {
-        errln!(
-            "warning: this backup is of version 0.4.0, and has no description of the files. Only their content, number and length can be compared"
-        );
-    }
-    for (claim, why) in &manifest.missing {
-        errln!("warning: the backup LACKS {claim}: {}", shorten(why));
-    }
-    if is_new {
-        outln!(
-            "This claim is created with the backup's files. The original and its pods are not touched."
-        );
-    } else {
-        outln!(
-            "These claims get the backup's files, and their pods restart, whatever their disruption budgets say. What they have now is kept."
-        );
-    }
 }

@@ -34,7 +34,7 @@ pub fn choose(
     config: &Config,
 ) -> Result<Way, String> {
     let why = match differences {
-        Ok(weight) if fits_in_place(weight, limits) => {
+        Ok(weight) if fits_in_place(weight, limits, config) => {
             return check_requests(weight, limits, config).map(|()| Way::InPlace);
         }
         Ok(_) => "the datastore has no room for the differences".to_owned(),
@@ -53,7 +53,10 @@ pub fn choose(
         format!("{why}, and no node says that it has the volume mounted. See `two-node-ha status`")
     })?;
     let empty = 2 * for_log(config.k8s.datastore());
-    let (needed, there) = (empty + whole.sent + whole.stored, room.free + room.unshared);
+    let (needed, there) = (
+        empty + measure_growth(whole, 0, 0, config),
+        room.free + room.unshared,
+    );
     if needed > there {
         return Err(format!(
             "the backup takes about {} on the volume, which has {} for the datastore: {}",
@@ -71,12 +74,26 @@ pub fn choose(
     Ok(Way::Anew(why))
 }
 
-fn fits_in_place(weight: &Weight, limits: &Limits) -> bool {
-    let size = limits.in_use + weight.stored;
-    size < limits.quota
-        && limits
-            .room
-            .is_none_or(|room| size.saturating_sub(room.database) + weight.sent <= room.free)
+fn fits_in_place(weight: &Weight, limits: &Limits, config: &Config) -> bool {
+    limits.in_use + weight.stored < limits.quota
+        && (limits.room).is_none_or(|room| {
+            measure_growth(weight, limits.in_use, room.database, config) <= room.free
+        })
+}
+
+/// The bytes that these writes take on the volume, beside a database of the size `file`, of which `in_use` is in use.
+fn measure_growth(weight: &Weight, in_use: u64, file: u64, config: &Config) -> u64 {
+    /// dqlite logs whole pages: about so many bytes for a small object.
+    const PAGES: u64 = 12 << 10;
+    /// k8s-dqlite keeps 4096 entries of its log behind a snapshot, and makes one after 512.
+    const ENTRIES: u64 = 4096 + 512;
+    let size = in_use + weight.stored;
+    weight.sent
+        + match config.k8s.datastore() {
+            Database::Etcd => size.saturating_sub(file),
+            // It keeps two snapshots while it writes a third.
+            _ => weight.writes.min(ENTRIES) * PAGES + (3 * size).saturating_sub(2 * file),
+        }
 }
 
 fn check_requests(weight: &Weight, limits: &Limits, config: &Config) -> Result<(), String> {
@@ -119,6 +136,7 @@ mod tests {
 
     fn way(is_sick: bool, change: impl FnOnce(&mut Limits, &mut Room)) -> Result<Way, String> {
         let weight = |size| Weight {
+            writes: 1,
             sent: size,
             stored: size,
             largest: vec![(MB, b"/large".to_vec())],
@@ -153,6 +171,37 @@ mod tests {
             },
             &etcd_config(),
         )
+    }
+
+    #[test]
+    fn many_small_objects_need_their_pages_and_three_snapshots_on_dqlite() {
+        let weight = Weight {
+            writes: 4000,
+            sent: 10 * MB,
+            stored: 10 * MB,
+            largest: Vec::new(),
+        };
+        let fits = |free| {
+            let room = Some(Room {
+                free,
+                own_disk_free: 900 * MB,
+                ..Room::default()
+            });
+            let limits = Limits {
+                request: MB,
+                quota: u64::MAX,
+                in_use: 0,
+                room,
+            };
+            choose(
+                &weight,
+                Ok(&weight),
+                &limits,
+                &two_node_ha_planner::world::config(),
+            )
+            .is_ok()
+        };
+        assert_eq!([85 * MB, 90 * MB].map(fits), [false, true]);
     }
 
     #[test]

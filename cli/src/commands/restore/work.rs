@@ -1,5 +1,6 @@
 //! The work of a restore on the real file and the real datastore.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Seek as _;
@@ -8,7 +9,9 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_backup as backup;
 use two_node_ha_backup::{Error, Plan, bolt};
+use two_node_ha_config::Database;
 use two_node_ha_datastore::key_store::Keys;
+use two_node_ha_datastore::room;
 use two_node_ha_host::wait;
 use two_node_ha_node::clock;
 
@@ -19,7 +22,8 @@ use crate::backup::whole::own_directory;
 use crate::backup::{make, names, snapshot};
 use crate::health::picture_of;
 use crate::site::Site;
-use crate::tasks::{Nodes, Task};
+use crate::tasks::{HERE, Nodes, THERE, Task};
+use crate::waiting::waiting_for;
 
 /// The time between two lines of progress.
 const PROGRESS: Duration = Duration::from_secs(5);
@@ -62,13 +66,14 @@ impl<'a> Source<'a> {
             format!("{name} has to be a file, as it is read more than once: {error}")
         })?;
         with(&self.file).map_err(|error| match error {
+            Error::Namespace(_) => error.to_string(),
             Error::Datastore(_) => format!("{error}. See `two-node-ha status`"),
             _ => format!("{name}: {error}"),
         })
     }
 
-    pub fn compare(&self, site: &Site) -> Result<Plan, String> {
-        self.read(|file| backup::plan(file, &Keys::new(&site.paths, &site.config)))
+    pub fn compare(&self, site: &Site, directories: &[String]) -> Result<Plan, String> {
+        self.read(|file| backup::plan(file, &Keys::new(&site.paths, &site.config), directories))
     }
 }
 
@@ -93,11 +98,49 @@ pub struct Work<'a> {
     pub token_keys: &'a [String],
     /// The uids of the backup's pods, by their names.
     pub pods: &'a BTreeMap<String, String>,
+    /// The complete directories on the storage, once they are asked for.
+    pub directories: OnceCell<Vec<String>>,
 }
 
 impl Work<'_> {
     fn keys(&self) -> Keys {
         Keys::new(&self.site.paths, &self.site.config)
+    }
+
+    /// The storage is mounted after the datastore has started.
+    fn list_directories(&self, nodes: &Nodes<'_>) -> Vec<String> {
+        let ask = || {
+            let mut all = [HERE, THERE]
+                .into_iter()
+                .take(if self.is_alone { 1 } else { 2 });
+            Ok::<_, ()>(all.find_map(|node| nodes.text(node, &Task::ListClaimDirectories).ok()))
+        };
+        let _waiting = waiting_for("the storage");
+        let Ok(Some(names)) = wait::until(wait::deadline(CONNECTING), Duration::from_secs(2), ask)
+        else {
+            errln!(
+                "warning: no node has the storage mounted, so it is NOT KNOWN whether a claim was imported after this backup. Its pods would start on the old data: see `two-node-ha claims list`"
+            );
+            return Vec::new();
+        };
+        names.lines().map(Into::into).collect()
+    }
+
+    /// The estimate for dqlite's log is rough, and a full volume would end the datastore.
+    fn require_room(&self) -> Result<(), String> {
+        if self.site.config.k8s.datastore() == Database::Etcd {
+            return Ok(());
+        }
+        let pair = picture_of(self.site);
+        let room = pair
+            .nodes
+            .iter()
+            .flat_map(|node| &node.status)
+            .find_map(|status| status.room);
+        let shortage = room.and_then(|room| room::check(&room, &self.site.config));
+        shortage.map_or(Ok(()), |one| {
+            Err(format!("{}: {}", one.what, one.remedy.unwrap_or_default()))
+        })
     }
 }
 
@@ -145,6 +188,10 @@ impl Data for Work<'_> {
         if self.empties() {
             wait_for_datastore(self.site)?;
         }
+        if self.site.config.storage.is_some() {
+            self.directories
+                .get_or_init(|| self.list_directories(nodes));
+        }
         Ok(())
     }
 
@@ -156,16 +203,27 @@ impl Data for Work<'_> {
                 said = Some(Instant::now());
                 outln!("  {done} keys are written");
             }
+            self.require_room()
         };
+        let directories = self.directories.get_or_init(Vec::new);
         self.source
-            .read(|file| backup::restore(file, &self.keys(), &mut progress))?;
-        match self.source.compare(self.site)?.kinds.is_empty() {
+            .read(|file| backup::restore(file, &self.keys(), directories, &mut progress))?;
+        match self
+            .source
+            .compare(self.site, directories)?
+            .kinds
+            .is_empty()
+        {
             true => Ok(()),
             false => Err(
                 "the datastore differs from the backup again: stop whatever else writes to it"
                     .into(),
             ),
         }
+    }
+
+    fn leaves_watchers_behind(&self) -> bool {
+        self.empties() && anew::afterwards(&self.site.config).is_some()
     }
 
     fn end_replacements(&self, nodes: &Nodes<'_>) -> Result<(), String> {

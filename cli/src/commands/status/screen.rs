@@ -212,10 +212,14 @@ fn cluster(picture: &PairStatus, now: SystemTime) -> Vec<(&'static str, String)>
             0 => String::new(),
             bytes => format!(" ({} released)", size(bytes >> 10)),
         };
+        let snapshots = match usage.snapshots {
+            0 => String::new(),
+            bytes => format!(", and {} for snapshots", size(bytes >> 10)),
+        };
         lines.push((
             "claims",
             format!(
-                "{}, with {claimed} of {capacity}{released}; {}",
+                "{}, with {claimed} of {capacity}{released}{snapshots}; {}",
                 usage.claims,
                 compared(VolumeKind::Storage, &own.trust, now)
             ),

@@ -26,7 +26,7 @@ fn a_valid_file_is_summarized_and_exits_with_0() {
         "file /opt/drbd0-backstore of 2000MiB",
         "fence_ipmilan for haone",
         "pulled plug: if a node loses its power, ALL WRITES STOP",
-        "addresses: none follows the voter\n    backups: off\n    notifications: off",
+        "addresses: none follows the voter\n    backups: daily, the last 7 in /var/backups/two-node-ha, and nowhere else\n    notifications: off",
     ] {
         assert!(said.contains(words), "{said}");
     }

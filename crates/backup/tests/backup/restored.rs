@@ -10,12 +10,12 @@ use two_node_ha_backup::{
     Change, Counts, Entry, Error, KeyStore, Origin, Page, Summary, plan, read, restore, write,
 };
 
-type Values = BTreeMap<Vec<u8>, Vec<u8>>;
+pub type Values = BTreeMap<Vec<u8>, Vec<u8>>;
 type Hook = Box<dyn Fn(&Store, &mut Page)>;
 
 /// A datastore with all its revisions, and pages of three keys.
 #[derive(Default)]
-struct Store {
+pub struct Store {
     /// Each write: an entry, and whether it is a deletion. Its revision is its position, from 1 on.
     log: RefCell<Vec<(Entry, bool)>>,
     /// So many writes succeed.
@@ -24,7 +24,7 @@ struct Store {
 }
 
 impl Store {
-    fn of(values: &Values) -> Self {
+    pub fn of(values: &Values) -> Self {
         let store = Self::default();
         for (key, value) in values {
             store.put(key, Some(value), 0);
@@ -55,7 +55,7 @@ impl Store {
         all
     }
 
-    fn values(&self) -> Values {
+    pub fn values(&self) -> Values {
         let all = self.at(0).into_iter();
         all.map(|(key, entry)| (key, entry.value)).collect()
     }
@@ -110,7 +110,7 @@ fn sample() -> Values {
     ])
 }
 
-fn backup(store: &Store) -> Result<Vec<u8>, Error> {
+pub fn backup(store: &Store) -> Result<Vec<u8>, Error> {
     let origin = Origin {
         cluster: "ha".into(),
         node: "haone".into(),
@@ -127,7 +127,7 @@ fn backup(store: &Store) -> Result<Vec<u8>, Error> {
 
 fn restored(file: &[u8]) -> Values {
     let empty = Store::default();
-    restore(file, &empty, &mut |_| {}).unwrap();
+    restore(file, &empty, &[], &mut |_| Ok(())).unwrap();
     empty.values()
 }
 
@@ -239,7 +239,7 @@ fn keys_that_expire_are_neither_saved_nor_deleted() {
     new.put(b"/registry/health", Some(b"e"), 0);
     let mut wanted = new.values();
     wanted.extend(sample());
-    restore(&backup(&old).unwrap()[..], &new, &mut |_| {}).unwrap();
+    restore(&backup(&old).unwrap()[..], &new, &[], &mut |_| Ok(())).unwrap();
     assert_eq!(new.values(), wanted);
 }
 
@@ -266,7 +266,7 @@ fn a_plan_counts_by_kind_and_writes_nothing() {
         ("/registry/pods/shop/web-1", "changed"),
         ("/registry/pods/shop/web-2", "new"),
     ]));
-    let plan = plan(&file[..], &store).unwrap();
+    let plan = plan(&file[..], &store, &[]).unwrap();
     assert_eq!((plan.backup.keys, store.revision()), (7, Ok(3)));
     let kinds: Vec<_> = plan.kinds.keys().collect();
     assert_eq!(
@@ -346,12 +346,12 @@ proptest! {
         let changed = then.iter().filter(|(key, value)| now.get(*key) != Some(value)).count();
         let differing = changed + now.keys().filter(|key| !then.contains_key(*key)).count();
         store.writes_left.set(Some(cut));
-        prop_assert_eq!(restore(&file[..], &store, &mut |_| {}).is_ok(), cut >= differing);
+        prop_assert_eq!(restore(&file[..], &store, &[], &mut |_| Ok(())).is_ok(), cut >= differing);
         store.writes_left.set(None);
-        restore(&file[..], &store, &mut |_| {}).unwrap();
+        restore(&file[..], &store, &[], &mut |_| Ok(())).unwrap();
         prop_assert_eq!(store.values(), then);
         prop_assert_eq!(store.log.borrow().len(), now.len() + differing);
-        prop_assert!(plan(&file[..], &store).unwrap().kinds.is_empty());
+        prop_assert!(plan(&file[..], &store, &[]).unwrap().kinds.is_empty());
     }
 }
 
@@ -378,8 +378,8 @@ fn what_the_snap_and_the_api_server_say_of_this_cluster_is_neither_changed_added
         ("/registry/k8sd.io/upgrades/now", ""),
     ]);
     let store = Store::of(&now);
-    restore(&file[..], &store, &mut |_| {}).unwrap();
+    restore(&file[..], &store, &[], &mut |_| Ok(())).unwrap();
     now.extend(values(&[(other, "then")]));
     assert_eq!(store.values(), now);
-    assert!(plan(&file[..], &store).unwrap().kinds.is_empty());
+    assert!(plan(&file[..], &store, &[]).unwrap().kinds.is_empty());
 }

@@ -75,23 +75,6 @@ fn is_in_network(network: &FloatingAddress, ip: IpAddr) -> bool {
 /// A table that is filled in, but for the key that switches it on.
 fn warn_of_idle_tables(r: &mut Reader<'_>, c: &Config) {
     let is_absent = |r: &Reader<'_>, key| !r.given(key, 0) && r.absence_is_error(key);
-    let mut backup = [
-        "backup.command",
-        "backup.repository",
-        "backup.directory",
-        "backup.keep",
-        "backup.keep_daily",
-        "backup.keep_weekly",
-        "backup.keep_monthly",
-        "backup.time",
-    ]
-    .into_iter();
-    let given = backup.find(|key| r.given(key, 0));
-    if let Some(key) = given.filter(|_| is_absent(r, "backup.schedule")) {
-        let fault = Fault::from("there is no `schedule`, so no backup is made unless somebody types `two-node-ha backup`")
-            .help("add schedule = \"daily\"; or schedule = \"off\", if that is meant");
-        r.warning_at(key, 0, fault);
-    }
     let times = [
         ("notify.after", c.notify.after),
         ("notify.interval", c.notify.interval),

@@ -140,8 +140,10 @@ fn a_failed_backup_or_notification_is_a_condition_while_it_is_configured() {
     let mut memory = Memory::default();
     memory.failure = Some("no route".into());
     memory.keep(&paths).unwrap();
-    assert_eq!(found(&paths), []);
-    let on = "[backup]\nschedule = \"daily\"\n[notify]\ncommand = \"true\"\n";
+    let mut off = world::config();
+    off.backup.schedule = two_node_ha_config::Schedule::Off;
+    assert_eq!(find(&paths, &off, false, 0), []);
+    let on = "[notify]\ncommand = \"true\"\n";
     let text = format!("{}{on}", world::TOML);
     let config = two_node_ha_config::parse(&text, "t", two_node_ha_config::Host::Any).unwrap();
     let all = find(&paths, &config, false, 0);
@@ -155,4 +157,29 @@ fn a_failed_backup_or_notification_is_a_condition_while_it_is_configured() {
             .what
             .ends_with("no route")
     );
+}
+
+#[test]
+fn the_first_backup_is_not_overdue_just_after_the_upgrade_that_has_brought_its_schedule() {
+    let root = tempfile::tempdir().unwrap();
+    let paths = Paths::rooted(root.path().into());
+    fs::create_dir_all(paths.state()).unwrap();
+    fs::File::create(paths.accepted())
+        .unwrap()
+        .set_modified(std::time::UNIX_EPOCH)
+        .unwrap();
+    let is_overdue = |later| {
+        find(
+            &paths,
+            &world::config(),
+            false,
+            two_node_ha_node::clock::now() + later,
+        )
+        .iter()
+        .any(|one| one.id == "backup-failed")
+    };
+    assert!(is_overdue(0));
+    fs::create_dir_all(root.path().join("usr/bin")).unwrap();
+    fs::write(paths.at(Path::new(PROGRAM)), "").unwrap();
+    assert_eq!([0, 50 * 3600].map(is_overdue), [false, true]);
 }

@@ -12,6 +12,7 @@ mod tests;
 mod xfrm;
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -37,7 +38,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "changing the kernel's IPsec: {0}. If that lasts, look for the modules xfrm_user, esp4 or esp6, gcm and seqiv"
+        "changing the kernel's IPsec: {0}. If that lasts, look for the modules xfrm_user, esp4 or esp6, gcm, chacha20poly1305 and seqiv"
     )]
     Kernel(#[from] ip::Error),
     #[error(transparent)]
@@ -82,7 +83,19 @@ pub fn draw_key() -> Result<Key, Error> {
     // The numbers below 256 are reserved.
     let spi = Spi::from_ne_bytes(random::draw().map_err(Error::Random)?) | 0x100;
     let material = random::draw().map_err(Error::Random)?;
-    Ok(Key { spi, material })
+    let salt = random::draw().map_err(Error::Random)?;
+    Ok(Key {
+        spi,
+        material,
+        salt,
+    })
+}
+
+/// Without AES instructions, the kernel's ChaCha20-Poly1305 is several times as fast as its AES-GCM. A kernel in FIPS mode refuses it.
+fn prefers_chacha(paths: &Paths) -> bool {
+    let read = |path| fs::read_to_string(paths.at(Path::new(path)));
+    read("/proc/cpuinfo").is_ok_and(|text| !text.split_whitespace().any(|word| word == "aes"))
+        && !read("/proc/sys/crypto/fips_enabled").is_ok_and(|text| text.trim() == "1")
 }
 
 /// What the kernel has of the encryption.
@@ -185,15 +198,16 @@ impl Encryption<'_> {
             }
             self.add_missing_policies(side.stage)?;
         }
+        let cipher = side.choose_cipher(theirs);
         while let Some(effect) = side.decide(theirs) {
             match &effect {
-                Effect::Receive(key) => xfrm::receive_with(self.runner, side.link, key)?,
+                Effect::Receive(key) => xfrm::receive_with(self.runner, side.link, (key, cipher))?,
                 Effect::Forget(spi) => xfrm::forget(self.runner, side.link, *spi)?,
                 Effect::Draw => side.next = Some(self.draw_next_key()?),
                 Effect::Send(key) => {
                     // First, so that no interruption lets the kernel begin this key's counter twice.
                     self.remove_next_key()?;
-                    xfrm::send_with(self.runner, side.link, key, &side.sends)?;
+                    xfrm::send_with(self.runner, side.link, (key, cipher), &side.sends)?;
                 }
                 Effect::Enter(stage) => self.enter(*stage)?,
             }
@@ -211,6 +225,7 @@ impl Encryption<'_> {
         Ok(Side {
             link,
             is_wanted: self.config.drbd.encrypt,
+            prefers_chacha: prefers_chacha(self.paths),
             stage,
             receives,
             sends,

@@ -95,6 +95,29 @@ fn both_volumes_get_encrypted_wherever_the_first_try_was_cut() {
 }
 
 #[test]
+fn chacha_is_used_only_if_both_nodes_lack_aes_instructions_and_may_use_it() {
+    for (flags, fips, cipher) in [
+        ("fpu", "0", "chacha20"),
+        ("fpu aes", "0", "gcm(aes)"),
+        ("fpu", "1", "gcm(aes)"),
+    ] {
+        let nodes = encrypted();
+        for (node, (flags, fips)) in nodes.iter().zip([("fpu", "0"), (flags, fips)]) {
+            let proc = node.paths.at(Path::new("/proc"));
+            fs::create_dir_all(proc.join("sys/crypto")).unwrap();
+            fs::write(proc.join("cpuinfo"), format!("flags : {flags}\n")).unwrap();
+            fs::write(proc.join("sys/crypto/fips_enabled"), fips).unwrap();
+            node.own().answer(&Request::Renew).unwrap();
+        }
+        both(&nodes, |pair| pair.exchange()).unwrap();
+        assert!(
+            keys(&nodes).iter().all(|state| state.contains(cipher)),
+            "{flags} {fips}"
+        );
+    }
+}
+
+#[test]
 fn a_key_is_private_new_each_time_and_in_no_list_of_arguments() {
     let nodes = encrypted();
     let old = keys(&nodes);

@@ -1,4 +1,4 @@
-//! The kernel's IPsec, through `ip xfrm`: ESP in transport mode, with AES-GCM and sequence numbers of 64 bits.
+//! The kernel's IPsec, through `ip xfrm`: ESP in transport mode, with AES-GCM or ChaCha20-Poly1305, and sequence numbers of 64 bits.
 //!
 //! A key reaches `ip` on its standard input, and is never read back (I10). Other programs' states and policies stay as they are.
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 use netlink_sys::{Socket, SocketAddr};
 use two_node_ha_command::Runner;
 use two_node_ha_command::ip::{self, Error};
-use two_node_ha_planner::encryption::{Key, Link, Spi};
+use two_node_ha_planner::encryption::{Cipher, Key, Link, Spi};
 
 /// The `reqid` of our states, and the priority of our policies. It precedes those of strongSwan and Libreswan.
 const OURS: &str = "7788";
@@ -126,14 +126,28 @@ fn run(runner: &dyn Runner, words: &str) -> Result<String, Error> {
     )
 }
 
-fn render_state(from: IpAddr, to: IpAddr, key: &Key, reqid: &str, limit: &str) -> String {
-    let material = key.material.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    });
+fn render_state(
+    from: IpAddr,
+    to: IpAddr,
+    (key, cipher): (&Key, Cipher),
+    reqid: &str,
+    limit: &str,
+) -> String {
+    let (name, length) = match cipher {
+        Cipher::AesGcm => ("rfc4106(gcm(aes))", 16),
+        Cipher::ChaChaPoly => ("rfc7539esp(chacha20,poly1305)", 32),
+    };
+    let material =
+        key.material[..length]
+            .iter()
+            .chain(&key.salt)
+            .fold(String::new(), |mut text, byte| {
+                let _ = write!(text, "{byte:02x}");
+                text
+            });
     format!(
         "xfrm state add src {from} dst {to} proto esp spi {:#x} reqid {reqid} mode transport flag esn \
-         replay-window {REPLAY_WINDOW} aead rfc4106(gcm(aes)) 0x{material} 128{limit}\n",
+         replay-window {REPLAY_WINDOW} aead {name} 0x{material} 128{limit}\n",
         key.spi
     )
 }
@@ -198,7 +212,11 @@ pub(super) fn list_keys(runner: &dyn Runner, link: Link) -> Result<(Vec<Spi>, Ve
     Ok((list(link.peer, link.own), list(link.own, link.peer)))
 }
 
-pub(super) fn receive_with(runner: &dyn Runner, link: Link, key: &Key) -> Result<(), Error> {
+pub(super) fn receive_with(
+    runner: &dyn Runner,
+    link: Link,
+    key: (&Key, Cipher),
+) -> Result<(), Error> {
     ip::run_batch(
         runner,
         &render_state(link.peer, link.own, key, OURS, ""),
@@ -214,7 +232,7 @@ pub(super) fn forget(runner: &dyn Runner, link: Link, spi: Spi) -> Result<(), Er
 pub(super) fn send_with(
     runner: &dyn Runner,
     link: Link,
-    key: &Key,
+    key: (&Key, Cipher),
     old: &[Spi],
 ) -> Result<(), Error> {
     let mut lines = render_state(link.own, link.peer, key, OURS, "");
@@ -234,8 +252,19 @@ pub(super) fn prepare_probe(
 ) -> Result<(), Error> {
     // It keeps the keys of one probe from the policies of another.
     let reqid = inbound.spi.to_string();
-    let mut lines = render_state(link.peer, link.own, inbound, &reqid, PROBE_LIMIT)
-        + &render_state(link.own, link.peer, outbound, &reqid, PROBE_LIMIT);
+    let mut lines = render_state(
+        link.peer,
+        link.own,
+        (inbound, Cipher::AesGcm),
+        &reqid,
+        PROBE_LIMIT,
+    ) + &render_state(
+        link.own,
+        link.peer,
+        (outbound, Cipher::AesGcm),
+        &reqid,
+        PROBE_LIMIT,
+    );
     let policies = Policy::list_between(link, port);
     lines.extend(
         policies

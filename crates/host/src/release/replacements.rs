@@ -58,6 +58,34 @@ pub fn end(
     )?)
 }
 
+/// Ends the containers that can watch the API, after its revisions have begun anew. The kubelet starts them again.
+pub fn end_watchers(paths: &Paths, config: &Config) -> Result<(), Error> {
+    let proc = paths.at(Path::new("/proc"));
+    let found = find_watchers(&proc)?;
+    let is_meant =
+        |pid| fs::read(proc.join(format!("{pid}/cgroup"))).is_ok_and(|own| found.contains(&own));
+    Ok(containers::end_some(
+        &proc,
+        choose_grace(config),
+        &is_meant,
+    )?)
+}
+
+/// The control groups of the containers with a service account's token. One that is started again has another.
+fn find_watchers(proc: &Path) -> Result<BTreeSet<Vec<u8>>, Error> {
+    let read = |pid, name| fs::read(proc.join(format!("{pid}/{name}"))).ok();
+    let has_token = |pid: &i32| {
+        read(*pid, "mountinfo").is_some_and(|table| {
+            String::from_utf8_lossy(&table).contains("/secrets/kubernetes.io/serviceaccount ")
+        })
+    };
+    Ok(containers::list_processes(proc)?
+        .into_iter()
+        .filter(has_token)
+        .filter_map(|pid| read(pid, "cgroup"))
+        .collect())
+}
+
 /// No less than at a shutdown, or before a move.
 fn choose_grace(config: &Config) -> Duration {
     let of_claims = config.storage.as_ref().map(|storage| storage.stop_timeout);
@@ -125,6 +153,28 @@ mod tests {
 
     use super::containers::tests::start;
     use super::*;
+
+    #[test]
+    fn only_a_container_of_a_pod_with_a_token_is_a_watcher() {
+        let proc = tempfile::tempdir().unwrap();
+        let token = "/run/secrets/kubernetes.io/serviceaccount";
+        for (pid, group, point) in [
+            (1, "/kubepods/pod1/dns", token),
+            (2, "/kubepods/pod1/pause", "/dev"),
+            (3, "/system.slice/other", token),
+        ] {
+            start(proc.path(), pid, group);
+            fs::write(
+                proc.path().join(format!("{pid}/mountinfo")),
+                format!("30 20 0:1 / {point} ro - tmpfs tmpfs rw\n"),
+            )
+            .unwrap();
+        }
+        assert_eq!(
+            Vec::from_iter(find_watchers(proc.path()).unwrap()),
+            [b"0::/kubepods/pod1/dns\n"]
+        );
+    }
 
     #[test]
     fn only_a_newer_pod_with_a_restored_name_or_on_the_storage_is_found() {

@@ -1,6 +1,32 @@
-//! The owner and the mode that a claim asks for. Kubernetes applies no `fsGroup` to a `hostPath`.
+//! The owner and the mode that a claim asks for, and the group that its pods ask for.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+
+/// A pod's `fsGroup`, which the kubelet applies to no `hostPath`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FsGroup {
+    /// Its number.
+    pub group: u32,
+    /// The users that the pod names for its containers.
+    pub users: BTreeSet<u32>,
+}
+
+impl FsGroup {
+    /// The mode for a file of this owner, as the kubelet would set it. But the pod's own files keep their permissions: the pod
+    /// may run already, and PostgreSQL refuses a directory that its group can write to.
+    #[must_use]
+    pub fn widen_mode(&self, owner: u32, mode: u32, is_directory: bool) -> u32 {
+        let is_own = self.users.contains(&owner) || self.users.is_empty() && owner == self.group;
+        mode | match (is_own, is_directory) {
+            (true, true) => 0o2000,
+            (true, false) => 0,
+            (false, true) => 0o2770,
+            (false, false) => 0o660,
+        }
+    }
+}
 
 /// What is set on the top directory of a claim.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -85,6 +85,10 @@ pub struct Entry {
 
 /// How the name of a directory begins while a restore fills it.
 pub const RESTORING: &str = "restoring-";
+/// The same for a clone of another claim.
+pub const CLONING: &str = "cloning-";
+/// How the name of a directory begins that has what a claim had before a restore.
+pub const KEPT: &str = "before-";
 
 impl Entry {
     /// Whether over 95 % of its bytes or of its files are in use.

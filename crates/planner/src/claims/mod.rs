@@ -7,13 +7,17 @@ mod access;
 pub mod backup;
 pub mod import;
 pub mod listing;
+pub mod snapshots;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use access::Access;
-use listing::State;
+use serde::{Deserialize, Serialize};
+
+pub use access::{Access, FsGroup};
+use listing::{CLONING, Entry, State};
+use snapshots::Snapshot;
 
 /// A claim has a file for so many bytes, as on ext4. Files take room that no quota of blocks counts.
 pub const BYTES_PER_FILE: u64 = 16 << 10;
@@ -49,6 +53,10 @@ pub struct Claim {
     pub access: Option<Access>,
     /// How a backup copies it. `None` if that annotation is not valid.
     pub backup: Option<backup::Mode>,
+    /// Whether a person has accepted that its data is on one node alone.
+    pub may_be_unreplicated: bool,
+    /// The full name of the claim of which it begins as a clone.
+    pub source: Option<String>,
 }
 
 impl Claim {
@@ -111,6 +119,8 @@ pub struct Directory {
     pub size: u64,
     /// What was last set on it.
     pub access: Access,
+    /// What was last applied to its files.
+    pub group: Option<FsGroup>,
     /// Whether an import has yet to complete it.
     pub is_importing: bool,
     /// Whether it has no file.
@@ -130,6 +140,26 @@ pub struct View {
     pub directories: BTreeMap<String, Directory>,
     /// How many more bytes can be promised.
     pub free: u64,
+    /// The bytes that no claim is promised, with those of the snapshots.
+    pub unpromised: u64,
+    /// The snapshots, sorted.
+    pub snapshots: Vec<Snapshot>,
+    /// Whether a command is working on a snapshot or a clone.
+    pub is_cloning: bool,
+    /// What the pods ask for, by the full names of their claims.
+    pub groups: BTreeMap<String, FsGroup>,
+}
+
+/// Work on all files of a claim. A process of its own does it, which a release of the storage may kill.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Chore {
+    /// Give the claim of this full name the files of its source.
+    Clone(String),
+    /// Apply a pod's group to the files in this directory.
+    SetGroup(String, FsGroup),
+    /// Take the snapshot that is due.
+    Snapshot,
 }
 
 /// One change.
@@ -141,6 +171,16 @@ pub enum ClaimStep<'a> {
     Enlarge(&'a Claim, &'a Volume, &'a str, u64),
     /// Set the owner and the mode of this directory.
     SetAccess(&'a str, Access),
+    /// Set the group of this directory, which is empty.
+    SetGroup(&'a str, &'a FsGroup),
+    /// Have this done.
+    Start(Chore),
+    /// Give the claim the directory of its clone.
+    AdoptClone(&'a Claim, &'a str),
+    /// Delete the directory of a clone whose claim is gone. No pod has ever had it.
+    DiscardClone(&'a str),
+    /// Delete these snapshots, whose room the claim needs.
+    GiveWay(&'a Claim, &'a [Snapshot]),
     /// Give the claim an event with this text.
     Refuse(&'a Claim, String),
     /// Put the directory aside for deletion, and then delete the volume.
@@ -158,15 +198,16 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
         .collect();
     let entries = listing::list(view);
     let has_files = |name| view.directories.get(name).is_some_and(|own| !own.is_empty);
-    let lost = entries
-        .iter()
-        .filter(|one| one.state == State::NoVolume && has_files(&one.volume));
+    let lost = entries.iter().filter(|one| {
+        one.state == State::NoVolume && has_files(&one.volume) && !one.volume.starts_with(CLONING)
+    });
     let lost: BTreeMap<_, _> = lost.map(|one| (&one.claim, &one.volume)).collect();
     let (mut steps, mut free, unclaimed) = (
         find_deletions(view),
         view.free,
         listing::sum_unclaimed(&entries),
     );
+    steps.extend(find_abandoned_clones(view));
     for claim in &view.claims {
         let name = volume_name(&claim.uid);
         let bound = by_claim.get(&claim.uid).and_then(|volume| {
@@ -183,6 +224,11 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
                     (access != own.access).then_some(ClaimStep::SetAccess(directory, access))
                 }
             });
+            let group = choose_group(view, claim).filter(|group| own.group.as_ref() != Some(group));
+            steps.extend(group.map(|group| match own.is_empty {
+                true => ClaimStep::SetGroup(directory, group),
+                false => ClaimStep::Start(Chore::SetGroup(directory.clone(), group.clone())),
+            }));
             // Kubernetes lets an imported claim ask for more only if its old class allows that.
             let size = claim.wanted.max(volume.size);
             if claim.granted.is_none_or(|granted| granted >= size) {
@@ -199,6 +245,9 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
                 .filter(|_| own.is_none() && !claim.is_scratch);
             match find_refusal(claim, earlier.map(|name| format!("{}/{name}", view.root))) {
                 Some(why) => (ClaimStep::Refuse(claim, why), 0),
+                None if claim.source.is_some() && own.is_none() => {
+                    plan_clone(view, &entries, claim)
+                }
                 None => (
                     ClaimStep::Provide(claim),
                     claim.wanted.saturating_sub(own.map_or(0, |own| own.size)),
@@ -208,7 +257,19 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
             continue;
         };
         steps.push(if more > free {
-            ClaimStep::Refuse(claim, explain_shortage(more, free, unclaimed))
+            let limit = view
+                .unpromised
+                .checked_sub(more.saturating_add(view.free - free));
+            match limit.and_then(|limit| snapshots::choose_victims(&view.snapshots, limit, 0)) {
+                // A rollback may be reading one.
+                Some(victims) if !victims.is_empty() && !view.is_cloning => {
+                    ClaimStep::GiveWay(claim, victims)
+                }
+                _ => ClaimStep::Refuse(
+                    claim,
+                    explain_shortage(more, free, unclaimed, &view.snapshots),
+                ),
+            }
         } else {
             free -= more;
             step
@@ -217,13 +278,80 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
     steps
 }
 
+/// The annotations of a claim go before the wishes of its pods.
+#[must_use]
+pub fn choose_group<'a>(view: &'a View, claim: &Claim) -> Option<&'a FsGroup> {
+    view.groups
+        .get(&claim.full_name())
+        .filter(|_| claim.access.is_some_and(|access| access.is_default()))
+}
+
+/// The name of the directory in which a claim's clone is made.
+#[must_use]
+pub fn name_clone(claim: &Claim) -> String {
+    format!("{CLONING}{}", claim.uid)
+}
+
+/// The next step for a claim with a source, and the bytes that it needs.
+fn plan_clone<'a>(view: &'a View, entries: &[Entry], claim: &'a Claim) -> (ClaimStep<'a>, u64) {
+    let (own, name) = (
+        view.directories.get_key_value(&name_clone(claim)),
+        claim.source.as_deref().unwrap_or_default(),
+    );
+    let is_bound = entries
+        .iter()
+        .any(|one| one.claim == name && one.state == State::Bound);
+    let why = match (
+        own,
+        view.claims
+            .iter()
+            .find(|one| is_bound && one.full_name() == name),
+    ) {
+        (Some((directory, own)), _) if !own.is_importing => {
+            return (ClaimStep::AdoptClone(claim, directory), 0);
+        }
+        (_, None) => format!(
+            "its dataSource {name} is no bound claim on the storage: see `two-node-ha claims list`"
+        ),
+        (_, Some(source)) if source.wanted > claim.wanted => format!(
+            "it asks for less than its dataSource {name}. Delete it, and ask for at least as much"
+        ),
+        _ => {
+            let more = claim
+                .wanted
+                .saturating_sub(own.map_or(0, |(_, own)| own.size));
+            return (ClaimStep::Start(Chore::Clone(claim.full_name())), more);
+        }
+    };
+    (ClaimStep::Refuse(claim, why), 0)
+}
+
+fn find_abandoned_clones(view: &View) -> impl Iterator<Item = ClaimStep<'_>> {
+    let is_awaited = |name: &str| {
+        view.claims
+            .iter()
+            .any(|claim| claim.waits && name_clone(claim) == name)
+    };
+    let has_volume = |name: &str| {
+        view.volumes
+            .iter()
+            .any(|one| one.directory(&view.root) == Some(name))
+    };
+    let all = view
+        .directories
+        .keys()
+        .filter(|name| name.starts_with(CLONING) && !view.is_cloning);
+    all.filter(move |name| !is_awaited(name) && !has_volume(name))
+        .map(|name| ClaimStep::DiscardClone(name))
+}
+
 const BAD_ACCESS: &str = "the annotation two-node-ha/owner takes numbers such as 999:999, and two-node-ha/mode an octal one such as 0750";
 
 /// `earlier` is a directory that has the claim's name and no volume.
 fn find_refusal(claim: &Claim, earlier: Option<String>) -> Option<String> {
     match (claim.unsupported, earlier) {
         (Some(what), _) => Some(format!(
-            "the storage has only empty directories, and cannot serve {what}"
+            "the storage has only directories, and cannot serve {what}"
         )),
         (_, Some(path)) => Some(format!(
             "the storage has data of an earlier claim of this name. `two-node-ha claims import {}` on the voter adopts it; \
@@ -236,17 +364,28 @@ fn find_refusal(claim: &Claim, earlier: Option<String>) -> Option<String> {
 
 /// Says that so many more bytes cannot be promised, and what to do.
 #[must_use]
-pub fn explain_shortage(more: u64, free: u64, unclaimed: u64) -> String {
-    let first = match unclaimed.div_ceil(1 << 20) {
-        0 => "Ask for less".into(),
-        held => format!(
-            "{held} MiB are kept for claims that are gone: `two-node-ha claims list`. Delete those, ask for less"
-        ),
-    };
+pub fn explain_shortage(more: u64, free: u64, unclaimed: u64, snapshots: &[Snapshot]) -> String {
+    let holders = [
+        (unclaimed, "claims that are gone", "claims"),
+        (snapshots::sum(snapshots), "snapshots", "snapshots"),
+    ];
+    let held: String = (holders.iter().filter(|(bytes, ..)| *bytes > 0))
+        .map(|(bytes, what, command)| {
+            format!(
+                "{} MiB are kept for {what}: `two-node-ha {command} list`. ",
+                bytes.div_ceil(1 << 20)
+            )
+        })
+        .collect();
     format!(
-        "it needs {} MiB more, and the storage has {} MiB that are not claimed. {first}, or grow the storage: two-node-ha-storage(7)",
+        "it needs {} MiB more, and the storage has {} MiB that are not claimed. {held}{} for less, or grow the storage: two-node-ha-storage(7)",
         more.div_ceil(1 << 20),
-        free >> 20
+        free >> 20,
+        if held.is_empty() {
+            "Ask"
+        } else {
+            "Delete those, ask"
+        },
     )
 }
 

@@ -35,6 +35,7 @@ fn released() -> View {
         )]
         .into(),
         free: 5,
+        ..View::default()
     }
 }
 
@@ -167,4 +168,106 @@ fn a_refusal_names_the_room_of_released_volumes_or_the_annotation() {
     );
     view.claims[0].access = None;
     assert!(refusal(&view).unwrap().contains("two-node-ha/owner"));
+}
+
+/// The same, with the claim that has the volume.
+fn bound() -> View {
+    View {
+        claims: vec![Claim {
+            waits: false,
+            ..claim("a", 10)
+        }],
+        free: 20,
+        ..released()
+    }
+}
+
+#[test]
+fn a_clone_gets_its_volume_only_once_it_is_complete_and_goes_with_its_claim() {
+    let mut view = bound();
+    view.volumes[0].claim.1 = "a".into();
+    let clone = |source: &str, size| Claim {
+        source: Some(source.into()),
+        ..claim("b", size)
+    };
+    for (refused, words) in [
+        (clone("/gone", 10), "no bound claim"),
+        (clone("/a", 9), "less than"),
+        (clone("/a", 21), "MiB more"),
+    ] {
+        view.claims.truncate(1);
+        view.claims.push(refused);
+        assert!(
+            matches!(&plan(&view)[..], [ClaimStep::Refuse(_, why)] if why.contains(words)),
+            "{words}"
+        );
+    }
+    view.claims[1] = clone("/a", 10);
+    let own = |is_importing| Directory {
+        claim: "/b".into(),
+        size: 10,
+        is_importing,
+        ..Directory::default()
+    };
+    view.directories.insert("cloning-b".into(), own(true));
+    assert_eq!(plan(&view), [ClaimStep::Start(Chore::Clone("/b".into()))]);
+    view.directories.insert("cloning-b".into(), own(false));
+    assert_eq!(
+        plan(&view),
+        [ClaimStep::AdoptClone(&view.claims[1], "cloning-b")]
+    );
+    view.claims.pop();
+    assert_eq!(plan(&view), [ClaimStep::DiscardClone("cloning-b")]);
+    view.is_cloning = true;
+    assert_eq!(plan(&view), []);
+}
+
+#[test]
+fn snapshots_of_the_schedule_give_way_to_a_claim_unless_one_may_be_in_use() {
+    let snapshot = |scheduled| Snapshot {
+        scheduled,
+        room: 10,
+        ..Snapshot::default()
+    };
+    let mut view = View {
+        claims: vec![claim("new", 15)],
+        free: 5,
+        unpromised: 35,
+        snapshots: [false, true, true].map(snapshot).into(),
+        ..View::default()
+    };
+    assert_eq!(
+        plan(&view),
+        [ClaimStep::GiveWay(&view.claims[0], &view.snapshots[2..])]
+    );
+    for (wanted, is_cloning) in [(26, false), (15, true)] {
+        (view.claims[0].wanted, view.is_cloning) = (wanted, is_cloning);
+        assert!(
+            matches!(&plan(&view)[..], [ClaimStep::Refuse(_, why)] if why.contains("snapshots list"))
+        );
+    }
+}
+
+#[test]
+fn a_group_is_applied_once_and_not_against_an_annotation() {
+    let (mut view, group) = (
+        bound(),
+        FsGroup {
+            group: 7,
+            ..FsGroup::default()
+        },
+    );
+    view.groups.insert("/a".into(), group.clone());
+    assert_eq!(
+        plan(&view),
+        [ClaimStep::Start(Chore::SetGroup(
+            "pvc-a".into(),
+            group.clone()
+        ))]
+    );
+    let mut done = view.clone();
+    done.directories.get_mut("pvc-a").unwrap().group = Some(group);
+    assert_eq!(plan(&done), []);
+    view.claims[0].access = Access::parse(Some("999"), None);
+    assert!(matches!(plan(&view)[..], [ClaimStep::SetAccess(..)]));
 }

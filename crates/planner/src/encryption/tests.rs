@@ -23,6 +23,7 @@ fn side(which: u8, stage: Stage, is_wanted: bool) -> Side {
             peer: address(1 - which),
         },
         is_wanted,
+        prefers_chacha: false,
         stage,
         receives: keys(Spi::from(1 - which)),
         sends: keys(Spi::from(which)),
@@ -45,7 +46,8 @@ impl World {
         self.drawn += 1;
         self.sides[which].next.get_or_insert(Key {
             spi: self.drawn,
-            material: [0; KEY_LENGTH],
+            material: [0; 32],
+            salt: [0; 4],
         });
     }
 
@@ -208,7 +210,8 @@ fn a_new_machine_follows_a_peer_that_takes_no_clear_text() {
 fn a_key_is_not_printed() {
     let key = Key {
         spi: 0x1000,
-        material: [77; KEY_LENGTH],
+        material: [77; 32],
+        salt: [77; 4],
     };
     assert_eq!(format!("{:?}", Effect::Send(key)), "Send(the key 0x1000)");
 }

@@ -50,7 +50,10 @@ pub fn decide(view: &View) -> Next<Step> {
         _ if view.has_clone && view.is_short_of_room => {
             take(Step::Discard, "the pods need its room")
         }
-        _ if view.is_running => Next::Wait("a backup or a restore is under way".into(), WATCHING),
+        _ if view.is_running => Next::Wait(
+            "a backup, a snapshot or a restore is under way".into(),
+            WATCHING,
+        ),
         _ => Next::Rest("no backup is under way"),
     }
 }

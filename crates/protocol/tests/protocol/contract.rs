@@ -156,13 +156,15 @@ fn the_messages_about_the_encryption_have_their_form() {
     let (key, port) = (
         |spi| Key {
             spi,
-            material: [7; 20],
+            material: [7; 32],
+            salt: [7; 4],
         },
         225,
     );
     let offer = Offer {
         link,
         is_wanted: true,
+        prefers_chacha: false,
         stage: Stage::Sending,
         receives: vec![300],
         next: Some(key(301)),

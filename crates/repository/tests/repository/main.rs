@@ -8,3 +8,4 @@ mod formats;
 mod round_trip;
 mod sharing;
 mod site;
+mod snapshots;

@@ -10,10 +10,13 @@ use nix::sched::{CloneFlags, unshare};
 use serde_json::json;
 use two_node_ha_backup::{Change, Entry as Key, KeyStore, Origin, Page};
 use two_node_ha_config::{Config, Repository, Schedule};
+use two_node_ha_host::claim_snapshots::Snapshots;
 use two_node_ha_kube::scripted::{ScriptedApi, pod};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::claims::listing::{Content, Entry};
 use two_node_ha_planner::world;
+use two_node_ha_repository::cloner::Cloner;
+use two_node_ha_repository::selection::select;
 use two_node_ha_repository::send::{Job, Sent};
 use two_node_ha_repository::{Error, Restic};
 
@@ -176,6 +179,21 @@ impl Site {
             patience: self.patience,
         }
         .run()
+    }
+
+    /// Of all claims, as of one moment. Returns the longest freeze.
+    #[allow(dead_code, reason = "the benchmark of backups has no use for it")]
+    pub fn take_snapshot(&self, name: &str) -> Result<Duration, Error> {
+        let point = &self.at("mnt/drbd1");
+        let cloner = Cloner {
+            paths: &self.paths,
+            point,
+            freeze_timeout: self.config.backup.freeze_timeout,
+        };
+        let mut manifest = select(&self.api, &self.entries, "/mnt/drbd1/claims", &|_| true)?;
+        let frozen = cloner.stage(Some(&self.api), Default::default(), &mut manifest, true)?;
+        Snapshots(point).keep_staged(name)?;
+        Ok(frozen)
     }
 
     #[track_caller]

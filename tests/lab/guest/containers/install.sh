@@ -33,6 +33,9 @@ drop_ins=$root/usr/lib/systemd/system/snap.$snap.$service.service.d
 mkdir -p "$drop_ins"
 printf '%s\n' '[Service]' Delegate=yes "ExecStartPre=$lab/prepare-containers" "ExecStartPost=$lab/import-image" \
     >"$drop_ins/lab-containers.conf"
+# The agent chooses its cipher by the processor, which has to be the same throughout a boot.
+mkdir -p "$root/usr/lib/systemd/system/two-node-ha-k8s.service.d"
+printf '%s\n' '[Service]' "ExecStartPre=+$lab/prepare-containers" >"$root/usr/lib/systemd/system/two-node-ha-k8s.service.d/lab-containers.conf"
 
 # Without a command the first image is the pods' sandbox.
 mkdir -p "$work/layer/bin"

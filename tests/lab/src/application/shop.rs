@@ -39,13 +39,18 @@ pub fn settle(lab: &Lab) -> Result<()> {
     progress::step("waiting for PostgreSQL on its claim", || {
         if !is_installed(lab, voter)? {
             images::supply_postgresql(lab, voter)?;
+            let api = Api::of(lab, voter)?;
+            NODES.iter().try_for_each(|node| {
+                lab.sh(*node, "mkdir -p /host/pods; chmod 1777 /host/pods", COMMAND)
+                    .map(drop)
+            })?;
+            add_local_class(lab, voter, api)?;
             lab.write(voter, "/run/shop.yaml", include_bytes!("shop.yaml"))?;
             let apply = format!(
                 "/snap/bin/{} kubectl apply --validate=false -f /run/shop.yaml",
                 lab.datastore().snap()
             );
             until("the StatefulSet", || lab.sh(voter, &apply, SETTLE))?;
-            let api = Api::of(lab, voter)?;
             wait_for_size(api, CLAIM, "128Mi")?;
             wait_for_scheduling(api, CLAIM)?;
             until("the table", || {
@@ -59,6 +64,47 @@ pub fn settle(lab: &Lab) -> Result<()> {
             images::find(lab, voter.peer(), images::POSTGRESQL)?.context("the spare lacks it")
         })
         .map(drop)
+    })
+}
+
+/// Adds a default class like the snap's, which is even the newer one, and waits until ours outranks it. The last release has
+/// no snapshots, and needs a person for that.
+fn add_local_class(lab: &Lab, voter: Node, api: Api) -> Result<()> {
+    const CLASSES: &str = "/apis/storage.k8s.io/v1/storageclasses";
+    let (marked, ours) = (
+        json!({"storageclass.kubernetes.io/is-default-class": "true"}),
+        format!("{CLASSES}/two-node-ha"),
+    );
+    if lab
+        .sh(voter, "two-node-ha help snapshots", COMMAND)
+        .is_err()
+    {
+        return until("our class", || {
+            api.send(
+                "PATCH",
+                &ours,
+                &json!({"metadata": {"annotations": marked}}),
+            )
+        })
+        .map(drop);
+    }
+    let class = json!({
+        "metadata": {"name": "csi-rawfile-default", "annotations": marked},
+        "provisioner": "rawfile.csi.openebs.io", "volumeBindingMode": "WaitForFirstConsumer",
+    });
+    let theirs = until("the snap's class", || {
+        api.get(&format!("{CLASSES}/csi-rawfile-default"))
+            .or_else(|_| api.send("POST", CLASSES, &class))
+    })?;
+    until("our class to be the newer one", || {
+        lab.sh(voter, "two-node-ha claims list", COMMAND)?;
+        let own = api.get(&ours)?;
+        ensure!(
+            own["metadata"]["creationTimestamp"].as_str()
+                > theirs["metadata"]["creationTimestamp"].as_str(),
+            "{own}"
+        );
+        Ok(())
     })
 }
 

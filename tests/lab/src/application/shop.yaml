@@ -1,4 +1,4 @@
-# PostgreSQL on an ordinary claim. Its image is made by guest/containers/postgresql.
+# PostgreSQL as charts write it: with no class, an fsGroup, and not as root. Its image is made by guest/containers/postgresql.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: shop}
@@ -10,6 +10,7 @@ spec:
       hostNetwork: true
       dnsPolicy: Default
       automountServiceAccountToken: false
+      securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 1001}
       volumes: [{name: log, hostPath: {path: /host/pods}}]
       containers:
         - name: postgresql
@@ -23,6 +24,5 @@ spec:
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
-        storageClassName: two-node-ha
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 128Mi}}

@@ -57,11 +57,11 @@ fn compare(stage: &mut Stage, runs: u32) -> Result<()> {
     }
     let cipher = stage.lab.sh(
         Node::One,
-        "grep -m 1 '^driver.*rfc4106' /proc/crypto | cut -d : -f 2",
+        "grep -E '^driver.*seqiv' /proc/crypto | cut -d : -f 2",
         COMMAND,
     )?;
     println!(
-        "the nodes' cipher, whose name has aesni if it uses AES instructions:{cipher}{}",
+        "the nodes' ciphers; one that uses AES instructions has aesni in its name:\n{cipher}{}",
         machine()
     );
     Ok(())

@@ -113,9 +113,11 @@ mod storage_images;
 mod storage_import;
 mod storage_luks;
 mod storage_moves;
+mod storage_namespace;
 mod storage_pods;
 mod storage_repair;
 mod storage_restore;
+mod storage_snapshots;
 pub mod storage_stale;
 mod storage_transfer;
 mod storage_upkeep;
@@ -184,7 +186,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 207] = [
+pub static SCENARIOS: [Scenario; 210] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -250,6 +252,9 @@ pub static SCENARIOS: [Scenario; 207] = [
     storage_apps::SCENARIO,
     storage_repair::SCENARIO,
     storage_claims::SCENARIO,
+    storage_namespace::SCENARIO,
+    storage_snapshots::CRAMMED,
+    storage_snapshots::ROLLED_BACK,
     storage_backup::CLAIM,
     storage_backup_faults::SCENARIO,
     storage_backup::SITE,

@@ -228,7 +228,8 @@ fn remove_files(lab: &Lab, voter: Node) -> Result<()> {
     })?;
     let said = follow(lab, voter, &format!("{} 2>&1", advice[0]))?;
     ensure!(
-        said.contains("reboot both nodes") == (lab.datastore() != Datastore::Etcd),
+        said.contains("restarting the containers that may watch")
+            == (lab.datastore() != Datastore::Etcd),
         "what is left to do is not said"
     );
     let other = agent::voter(lab, SETTLE)?.peer();

@@ -33,7 +33,11 @@ const SOURCE: &str = "/var/snap/k8s/common/rawfile-storage/old";
 fn write_manifest() -> String {
     include_str!("../application/shop.yaml")
         .replace("shop", "old")
-        .replace("storageClassName: two-node-ha", "storageClassName: theirs")
+        .replace(
+            "accessModes:",
+            "storageClassName: theirs\n        accessModes:",
+        )
+        .replace("securityContext:", "#")
         .replace(
             "env:",
             "env:\n            - {name: PGPORT, value: \"5433\"}",

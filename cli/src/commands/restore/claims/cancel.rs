@@ -6,11 +6,11 @@ use two_node_ha_kube::source::{self, Source};
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::Claim;
-use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
+use two_node_ha_planner::claims::listing::{Entry, KEPT, RESTORING, State};
 use two_node_ha_protocol::storage::ClaimsOrder;
 
 use super::error::Error;
-use super::wanted::{KEPT, name_keeper};
+use super::wanted::name_keeper;
 use crate::workloads::claim_pods::ClaimPods;
 use crate::workloads::drain::retried;
 

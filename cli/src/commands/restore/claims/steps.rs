@@ -246,11 +246,6 @@ impl Restore<'_> {
                 to: kept.clone(),
                 claim: name_keeper(&one.name),
             })?;
-            outln!(
-                "what {} had is kept. Once it is not needed: rm -r {}",
-                one.name,
-                claims_root(point).join(&kept).display()
-            );
             (self.order)(ClaimsOrder::Resize {
                 volume: kept,
                 size: 0,
@@ -295,14 +290,33 @@ impl Restore<'_> {
                 },
             ] = Vec::from_iter(entries.iter().filter(|one| one.claim == name))[..]
             {
-                outln!("{name} is left out of backups, and begins empty");
-                (self.order)(ClaimsOrder::Reserve {
-                    volume: own.volume.clone(),
-                    claim: name,
-                    size: own.size,
-                })?;
-                (self.order)(ClaimsOrder::Complete(own.volume.clone()))?;
+                begin_empty(self.order, own)?;
             }
+        }
+        Ok(())
+    }
+
+    /// The directories from before, each with the name of its claim. The oldest of a claim comes first.
+    pub fn list_kept(&self) -> Result<Vec<(&str, Entry)>, Error> {
+        let find = |entry: Entry| {
+            Some((
+                &*self.wanted.iter().find(|one| one.has_left(&entry))?.name,
+                entry,
+            ))
+        };
+        Ok((self.order)(ClaimsOrder::Look)?
+            .into_iter()
+            .filter_map(find)
+            .collect())
+    }
+
+    pub fn show_kept(&self) -> Result<(), Error> {
+        let root = claims_root(&self.storage.volume.mount_point);
+        for (claim, kept) in self.list_kept()? {
+            outln!(
+                "what {claim} had is kept. Once it is not needed: rm -r {}",
+                root.join(kept.volume).display()
+            );
         }
         Ok(())
     }
@@ -318,4 +332,23 @@ impl Restore<'_> {
         }
         Ok(())
     }
+}
+
+/// Gives a claim without data, which no backup is meant to have, an empty directory.
+pub fn begin_empty(
+    order: &dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
+    Entry {
+        claim,
+        volume,
+        size,
+        ..
+    }: &Entry,
+) -> Result<(), Error> {
+    outln!("{claim} is left out of backups, and begins empty");
+    order(ClaimsOrder::Reserve {
+        volume: volume.clone(),
+        claim: claim.clone(),
+        size: *size,
+    })?;
+    order(ClaimsOrder::Complete(volume.clone())).map(drop)
 }

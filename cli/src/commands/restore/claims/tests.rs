@@ -11,7 +11,6 @@ use two_node_ha_planner::claims::listing::{self, Content, Entry, State};
 use two_node_ha_planner::claims::{Directory, View};
 use two_node_ha_planner::world;
 use two_node_ha_protocol::storage::ClaimsOrder;
-use two_node_ha_repository::catalog::Backup;
 use two_node_ha_repository::fill::Quota;
 use two_node_ha_repository::manifest::Saved;
 
@@ -104,7 +103,7 @@ impl Cluster {
                 Ok(())
             },
             wanted: &Vec::from_iter(saved.iter().map(|one| {
-                let mut wanted = Wanted::new(&Backup::default(), one, new_name);
+                let mut wanted = Wanted::new("", one, new_name);
                 wanted.quota = self.quota;
                 wanted
             })),
@@ -165,7 +164,7 @@ impl Cluster {
             volumes: claim::list_volumes(api).unwrap(),
             claims: claim::list(api).unwrap(),
             directories,
-            free: 0,
+            ..View::default()
         };
         listing::list(&view)
             .into_iter()

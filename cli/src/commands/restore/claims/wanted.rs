@@ -10,18 +10,14 @@ use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::clock;
 use two_node_ha_node::{claim_data, claims_root};
-use two_node_ha_planner::claims::listing::{Entry, RESTORING, State};
+use two_node_ha_planner::claims::listing::{Entry, KEPT, RESTORING, State};
 use two_node_ha_planner::claims::{Claim, Volume, volume_name};
-use two_node_ha_repository::catalog::Backup;
 use two_node_ha_repository::fill::Quota;
 use two_node_ha_repository::manifest::Saved;
 
 use super::error::Error;
 
-/// How the name of a directory begins that has what a claim had before a restore.
-pub const KEPT: &str = "before-";
-
-/// The claim that such a directory is recorded for.
+/// The claim for which a directory from before a restore is recorded.
 pub fn name_keeper(claim: &str) -> String {
     format!("{claim}-before-restore")
 }
@@ -48,11 +44,12 @@ pub struct Place<'a> {
 }
 
 impl<'a> Wanted<'a> {
-    pub fn new(backup: &Backup, saved: &'a Saved, new_name: Option<&str>) -> Self {
+    /// `origin` tells the backup or the snapshot from any other.
+    pub fn new(origin: &str, saved: &'a Saved, new_name: Option<&str>) -> Self {
         let name = new_name.unwrap_or(&saved.claim);
         let digest = format!(
             "{:.12x}",
-            Sha256::digest([&backup.name, &backup.uid, &saved.claim, name].join(" "))
+            Sha256::digest([origin, &saved.claim, name].join(" "))
         );
         Self {
             saved,
@@ -74,6 +71,13 @@ impl<'a> Wanted<'a> {
         names
             .find(|name| entries.iter().all(|one| one.volume != *name))
             .unwrap_or_default()
+    }
+
+    /// Whether the claim had this directory before this restore.
+    pub fn has_left(&self, entry: &Entry) -> bool {
+        entry.volume.starts_with(KEPT)
+            && entry.volume.ends_with(&self.digest)
+            && entry.state == State::NoVolume
     }
 
     fn name_dated(&self, kind: &str, at: u64) -> String {

@@ -2,7 +2,7 @@
 
 use super::{PORT, key};
 use crate::keys::Key;
-use crate::keys::Kind::{Boolean, Choice, Duration, Path, Size, Text};
+use crate::keys::Kind::{Boolean, Choice, Duration, Integer, Path, Size, Text};
 
 /// The table `storage`.
 pub(super) const KEYS: &[Key] = &[
@@ -20,9 +20,16 @@ pub(super) const KEYS: &[Key] = &[
      change.")
         .default("\"/mnt/drbd1\""),
     key("storage.class", Text, "The name of the StorageClass.").default("\"two-node-ha\""),
-    key("storage.default_class", Boolean, "Whether this is the default StorageClass, which a PersistentVolumeClaim gets if it names no class.").default("false"),
+    key("storage.default_class", Boolean, "Whether this is the default StorageClass, which a PersistentVolumeClaim gets if it names no class.")
+        .more("Default: true, unless another class than the snap's own local one is marked as the default.")
+        .optional("true"),
     key("storage.reclaim", Choice(&["retain", "delete"]), "The reclaim policy: what becomes of the data when its PersistentVolumeClaim is deleted. A change applies to new claims only.")
         .default("\"retain\""),
     key("storage.stop_timeout", Duration, "How long the pods may take to end before a move. Then their containers are killed.")
         .default("\"1min\""),
+    key("storage.snapshot_schedule", Choice(&["off", "hourly", "daily", "weekly"]), "How often the voter takes a snapshot of all claims.")
+        .more("Such snapshots give way when their room is needed. See two-node-ha-storage(7).")
+        .default("\"off\""),
+    key("storage.snapshot_keep", Integer(1, 1000), "How many of those snapshots stay. Snapshots that a person has taken are not counted.")
+        .default("24"),
 ];

@@ -16,7 +16,7 @@ pub(super) const KEYS: &[Key] = &[
         "two-node-ha-backup.timer starts the backup. `two-node-ha status` warns if a backup has failed, or is \
          overdue. See two-node-ha-backup(7).",
     )
-    .default("\"off\""),
+    .default("\"daily\""),
     key("backup.time", Text, "The local time of day for a daily or weekly backup, in place of midnight. Each node begins within 20 minutes of it.")
     .optional("\"02:30\""),
     key(
