@@ -13,7 +13,8 @@ use super::snapshots::SNAPSHOT_FAILED;
 use crate::thread::spawn;
 
 const TIMEOUT: Duration = Duration::from_secs(6 * 3600);
-/// The shortest pause after a failure. A try may freeze pods, so the pause is also a hundred times as long as the try.
+/// The shortest pause after a failure. A try may freeze pods, so the pause is also a hundred times as long as the try,
+/// up to an hour.
 const RETRY: Duration = Duration::from_secs(60);
 /// The pods have so long to start on a new voter before a snapshot freezes them.
 const SETTLING: Duration = Duration::from_secs(120);
@@ -68,8 +69,12 @@ impl Chores {
         let ((done, outcome), own) = (channel(), chore.clone());
         spawn("claim-chore", move || {
             let (began, failure) = (Instant::now(), work(&own).err());
-            let _ = done
-                .send(failure.map(|why| (why, Instant::now() + RETRY.max(100 * began.elapsed()))));
+            let _ = done.send(failure.map(|why| {
+                (
+                    why,
+                    Instant::now() + (100 * began.elapsed()).clamp(RETRY, 60 * RETRY),
+                )
+            }));
             wake();
         })?;
         self.running = Some((chore.clone(), outcome));

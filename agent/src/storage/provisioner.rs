@@ -12,7 +12,7 @@ use two_node_ha_kube::{Api, claim, class};
 use two_node_ha_planner::claims::listing::{self, Entry, KEPT, State};
 use two_node_ha_planner::claims::snapshots;
 use two_node_ha_planner::claims::{
-    ClaimStep, View, choose_group, explain_shortage, plan, volume_name,
+    Chore, ClaimStep, View, choose_group, explain_shortage, plan, volume_name,
 };
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_protocol::storage::{ClaimsOrder, Usage};
@@ -202,6 +202,8 @@ impl Provisioner<'_> {
             let done = self.take(step, (&view, &mut directories), &deleting);
             match step {
                 ClaimStep::Refuse(claim, _) => refused.push(claim.full_name()),
+                // It would wait for the lock, and hold up the other chores.
+                ClaimStep::Start(Chore::Clone(_)) if view.is_cloning => {}
                 ClaimStep::Start(chore) => report.chores.push(chore.clone()),
                 _ => report.is_busy |= done.is_ok(),
             }

@@ -5,7 +5,9 @@ use two_node_ha_host::claim_snapshots::{Snapshots, is_name};
 use two_node_ha_node::clock;
 use two_node_ha_planner::claims::backup::Mode;
 use two_node_ha_planner::claims::listing::{Entry, State};
-use two_node_ha_planner::claims::snapshots::{Snapshot, choose_victims, find_latest, is_due, sum};
+use two_node_ha_planner::claims::snapshots::{
+    Snapshot, choose_victims, find_latest, is_due, list_expired, sum,
+};
 use two_node_ha_planner::claims::{Chore, View};
 use two_node_ha_planner::condition::{Condition, Kind};
 
@@ -27,7 +29,13 @@ impl Keeping<'_> {
     pub fn check(&self, damaged: &[String]) -> Vec<Condition> {
         let latest = find_latest(&self.view.snapshots)
             .filter(|_| self.storage.snapshot_schedule.period().is_some());
+        let lack = sum(&self.view.snapshots).saturating_sub(self.view.unpromised);
         let found = [
+            (lack > 0 && !self.view.is_cloning && !self.view.is_restoring()).then(|| {
+                Kind::warning("storage-overpromised", "A snapshot or a clone has failed")
+                    .raise(format!("claims may find the storage full: snapshots take {} of the room that claims are promised", rounded_size(lack)))
+                    .with_remedy("`two-node-ha snapshots list`, and delete some")
+            }),
             raise_for(
                 SNAPSHOT_FAILED,
                 "the last snapshot of the schedule lacks claims",
@@ -44,7 +52,8 @@ impl Keeping<'_> {
         found.into_iter().flatten().collect()
     }
 
-    /// Deletes what a killed command has left, and returns the snapshot that is due.
+    /// Deletes what a killed command has left, and returns the snapshot that is due. Claims may have been promised too much: by
+    /// the last release, which counts no snapshots, or because pods have written on during a rollback.
     pub fn tend(&self, entries: &[Entry]) -> Result<Option<Chore>, String> {
         if self.view.is_cloning {
             return Ok(None);
@@ -52,6 +61,11 @@ impl Keeping<'_> {
         self.store()
             .discard_staged()
             .map_err(|why| why.to_string())?;
+        if self.view.is_restoring() {
+            return Ok(None);
+        }
+        let victims = choose_victims(&self.view.snapshots, self.view.unpromised, 0);
+        self.delete_all(victims.unwrap_or_default(), "claims are promised its room")?;
         let is_bound = |name: String| {
             entries
                 .iter()
@@ -70,7 +84,7 @@ impl Keeping<'_> {
         )
     }
 
-    /// The newest snapshot of the schedule stays: the one that is to replace it may yet fail.
+    /// The newest whole snapshot of the schedule stays: the one that is to replace it may yet fail.
     pub fn make_room(&self, bytes: u64, may_delete: bool) -> Result<(), String> {
         self.store()
             .discard_staged()
@@ -79,8 +93,17 @@ impl Keeping<'_> {
             &self.view.snapshots,
             self.view.unpromised.checked_sub(bytes),
         );
-        let victims = limit
-            .and_then(|limit| choose_victims(all, limit, if may_delete { 1 } else { all.len() }));
+        let victims = limit.and_then(|limit| {
+            choose_victims(
+                all,
+                limit,
+                if may_delete && !self.view.is_restoring() {
+                    1
+                } else {
+                    all.len()
+                },
+            )
+        });
         match victims {
             Some(victims) => self.delete_all(victims, "a newer one needs its room"),
             None if bytes == 0 => Ok(()),
@@ -99,7 +122,14 @@ impl Keeping<'_> {
         } else {
             self.view.unpromised
         };
-        let victims = choose_victims(all, limit, staged.scheduled.into()).ok_or_else(|| {
+        let mut scheduled = all.iter().filter(|one| one.scheduled);
+        let spared = match self.view.is_restoring() {
+            true => all.len(),
+            false => scheduled
+                .position(|one| one.number == staged.number)
+                .map_or(0, |at| at + 1),
+        };
+        let victims = choose_victims(all, limit, spared).ok_or_else(|| {
             self.explain_shortage(sum(all).saturating_sub(sum(&self.view.snapshots)))
         })?;
         self.delete_all(victims, "a newer one needs its room")?;
@@ -107,14 +137,12 @@ impl Keeping<'_> {
             .keep_staged(&staged.name)
             .map_err(|why| why.to_string())?;
         tracing::info!("the snapshot {} is taken", staged.name);
-        // One that lacks a claim must not push out one that has it.
-        let expired = all
-            .iter()
-            .filter(|one| one.scheduled && staged.scheduled && staged.missing.is_empty());
-        (expired
-            .skip(self.storage.snapshot_keep as usize)
-            .filter(|one| !victims.contains(one)))
-        .try_for_each(|one| self.delete(&one.name, "storage.snapshot_keep newer ones are there"))
+        let expired = list_expired(all, self.storage.snapshot_keep as usize).into_iter();
+        expired
+            .filter(|one| staged.scheduled && !victims.contains(one))
+            .try_for_each(|one| {
+                self.delete(&one.name, "storage.snapshot_keep newer ones are there")
+            })
     }
 
     /// The oldest first.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::json;
 use two_node_ha_backup::{Contents, KeyStore, bolt};
 use two_node_ha_datastore::key_store::Keys;
+use two_node_ha_disk::{atomic, io_error};
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{shell, wait};
 use two_node_ha_node::clock;
@@ -74,8 +75,27 @@ pub fn run(args: &Args) -> Result<(), Failure> {
             &to_file(&site(&args.selection)?, file)?,
             None,
         ),
-        None => follow_table(args, &site(&args.selection)?),
+        None => follow_table(
+            args,
+            &spare_earlier(site(&args.selection)?, args.scheduled)?,
+        ),
     }
+}
+
+/// A schedule that nobody has asked for must not push out the backups that a person has made before it began.
+fn spare_earlier(mut site: Site, is_scheduled: bool) -> Result<Site, Failure> {
+    let path = &site.paths.first_implied_backup();
+    if site.config.backup.is_implied && is_scheduled && !path.exists() {
+        atomic::replace(path, clock::compact(clock::now()).as_bytes())
+            .map_err(|why| Failure::of(io_error("write", path)(why)))?;
+    }
+    if site.config.backup.is_implied && path.exists() {
+        site.config.backup.spared_before = Some(
+            std::fs::read_to_string(path)
+                .map_err(|why| Failure::of(io_error("read", path)(why)))?,
+        );
+    }
+    Ok(site)
 }
 
 /// The failure of the file does not hold up the repository, nor the other way round.
@@ -367,6 +387,40 @@ mod tests {
             .unwrap();
             assert_eq!(regular(&site, &Cluster(uid, 2)).is_ok(), uid.is_some());
             assert_eq!(good.exists(), stays, "{uid:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_schedule_that_a_person_has_set_pushes_out_the_backups_from_before() {
+        for is_implied in [true, false] {
+            let root = tempfile::tempdir().unwrap();
+            let mut site = Site::new(
+                Paths::rooted(root.path().into()),
+                two_node_ha_planner::world::config(),
+            )
+            .unwrap();
+            std::fs::create_dir_all(site.paths.state()).unwrap();
+            assert!(site.config.backup.is_implied);
+            (site.config.backup.keep, site.config.backup.is_implied) = (1, is_implied);
+            let make = |site: &Site, revision, time| {
+                let file = names::regular(site, time);
+                std::fs::rename(
+                    regular(site, &Cluster(Some(b'1'), revision))
+                        .unwrap()
+                        .0
+                        .unwrap(),
+                    &file,
+                )
+                .unwrap();
+                file
+            };
+            let by_hand = make(&site, 1, 7);
+            let site = spare_earlier(spare_earlier(site, true).unwrap(), false).unwrap();
+            let daily = [2, 3].map(|day| make(&site, day, clock::now() + 86_400 * day as u64));
+            assert_eq!(
+                [&by_hand, &daily[0], &daily[1]].map(|file| file.exists()),
+                [is_implied, false, true]
+            );
         }
     }
 

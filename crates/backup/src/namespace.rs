@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
-use crate::Error;
 use crate::file::{self, Contents};
 use crate::keys::{Cursor, Entry, KeyStore, VOLUMES, is_of_this_cluster};
 use crate::objects::{self, Head, field, fields, find, text};
 use crate::restore::is_replaced_by_import;
+use crate::{Error, Weight};
 
 /// What becomes of an object of the backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +68,19 @@ pub struct Plan {
     pub pods: BTreeMap<String, Vec<String>>,
 }
 
+impl Plan {
+    /// The size of what is added.
+    #[must_use]
+    pub fn weigh(&self) -> Weight {
+        let mut weight = Weight::default();
+        self.items
+            .iter()
+            .filter(|one| one.is_added())
+            .for_each(|one| weight.add(&one.key, &one.value));
+        weight
+    }
+}
+
 /// What the caller knows of the running cluster.
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {
@@ -89,6 +102,8 @@ const DEPTH: usize = 16;
 struct Present {
     /// The namespace's own, and the volumes.
     keys: BTreeSet<Vec<u8>>,
+    /// Those of them that are being deleted.
+    ending: BTreeSet<Vec<u8>>,
     uids: BTreeSet<String>,
     /// The providers and keys with which values are encrypted.
     ciphers: BTreeSet<Vec<u8>>,
@@ -164,6 +179,18 @@ pub fn plan(backup: impl Read, namespace: &str, cluster: Cluster<'_>) -> Result<
 
     for one in &mut items {
         one.fate = match (&one.head, read_cipher(&one.value)) {
+            _ if present.ending.contains(&one.key) => {
+                Fate::LeftOut("Kubernetes is still deleting it: run this again once it is gone")
+            }
+            (Some(head), _)
+                if one.resource == CLAIMS
+                    && present.keys.contains(&one.key)
+                    && !present.uids.contains(&head.uid) =>
+            {
+                Fate::LeftOut(
+                    "it was created anew, with other data: `two-node-ha claims list` shows if the old is left, and --claim has the backup's",
+                )
+            }
             _ if present.keys.contains(&one.key) => Fate::Exists,
             // One value that the API server cannot read fails every list of its kind, in all namespaces.
             (_, Some(cipher))
@@ -207,9 +234,9 @@ pub fn plan(backup: impl Read, namespace: &str, cluster: Cluster<'_>) -> Result<
                     "the storage has newer data of its claim: `two-node-ha claims import`",
                 )
             }
-            false if is_deleted => {
-                Fate::LeftOut("it was not on the storage, and its data was deleted with it")
-            }
+            false if is_deleted => Fate::LeftOut(
+                "it was not on the storage, and its data was deleted with it: to begin empty, `kubectl delete pvc`",
+            ),
             // After its claim, without which it would be released, and its data deleted.
             false => Fate::Write(DEPTH + 2),
         };
@@ -252,6 +279,11 @@ fn read_present(
                     "Kubernetes is still deleting it. Run this again once `kubectl get namespace` lacks it",
                 ));
             }
+            present.ending.extend(
+                head.as_ref()
+                    .filter(|head| head.is_terminating)
+                    .map(|_| key.clone()),
+            );
             present.keys.insert(key);
         }
         present.uids.extend(

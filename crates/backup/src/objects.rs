@@ -110,13 +110,10 @@ impl Head {
     }
 }
 
-/// Whether two values are of one object.
+/// `metadata.uid` of any object, also of a custom resource.
 #[must_use]
-pub fn has_same_uid(one: &[u8], other: &[u8]) -> bool {
-    one == other
-        || Head::read(one)
-            .zip(Head::read(other))
-            .is_some_and(|(one, other)| one.uid == other.uid)
+pub fn read_uid(value: &[u8]) -> Option<String> {
+    Head::read(value).map(|head| head.uid)
 }
 
 /// The uid of a PersistentVolume's claim.

@@ -61,6 +61,10 @@ impl Schedule {
 pub struct Backup {
     /// When each node makes a backup by itself.
     pub schedule: Schedule,
+    /// Whether that is only the default.
+    pub is_implied: bool,
+    /// No key: a command sets it to the name of a time, and no backup from before that is deleted.
+    pub spared_before: Option<String>,
     /// The time of day for that, such as `02:30`.
     pub time: Option<String>,
     /// Where a node keeps its backups.
@@ -210,6 +214,8 @@ pub(crate) fn backup<'t>(r: &mut Reader<'_>, root: &'t DeTable<'t>) -> Backup {
     }
     Backup {
         schedule,
+        is_implied: !r.given("backup.schedule", 0),
+        spared_before: None,
         time,
         keep_files,
         repository: location

@@ -302,12 +302,21 @@ impl ClaimUser {
     /// Its `fsGroup`, if it has one.
     pub(super) fn read_group(&self) -> Option<FsGroup> {
         let own = &self.spec.security_context;
-        let users = self.spec.containers.iter();
+        let read_user = |one: &ContainerSpec| {
+            one.security_context
+                .run_as_user
+                .or(own.run_as_user)
+                .filter(|user| *user != 0)
+        };
         Some(FsGroup {
             group: own.fs_group?,
-            users: users
-                .filter_map(|one| one.security_context.run_as_user.or(own.run_as_user))
-                .collect(),
+            users: self
+                .spec
+                .containers
+                .iter()
+                .map(read_user)
+                .collect::<Option<_>>()
+                .unwrap_or_default(),
         })
     }
 

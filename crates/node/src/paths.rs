@@ -349,6 +349,12 @@ impl Paths {
         self.mount_point(config).join("backup.json")
     }
 
+    /// The file with the time at which the default schedule has first made a backup on this node.
+    #[must_use]
+    pub fn first_implied_backup(&self) -> PathBuf {
+        self.state().join("backups-by-default-since")
+    }
+
     /// The record of this node's last backup.
     #[must_use]
     pub fn last_backup(&self) -> PathBuf {

@@ -26,7 +26,9 @@ pub fn select_kept<'a>(
         settings.keep_weekly,
         settings.keep_monthly,
     ];
-    let mut kept = BTreeSet::new();
+    let names = dated.iter().map(|(name, _)| *name);
+    let mut kept =
+        BTreeSet::from_iter(names.filter(|name| Some(*name) < settings.spared_before.as_deref()));
     for (kind, count) in counts.into_iter().enumerate() {
         // A clock that was set back has a period twice. That must not push an older period out.
         let mut seen = BTreeSet::new();

@@ -93,7 +93,7 @@ fn a_snapshot_that_lacks_a_claim_is_a_condition_and_pushes_none_out() {
     for name in ["p1", "s2", "s3", "s4-"] {
         site.take(name, 1).unwrap();
     }
-    assert_eq!(site.list_snapshots(), "p1 s4- s3");
+    assert_eq!(site.list_snapshots(), "p1 s3 s4-");
     fs::write(
         Snapshots(site.point()).locate("p1").join("snapshot.json"),
         "{",
@@ -129,4 +129,27 @@ fn no_order_for_a_snapshot_deletes_a_claim() {
         );
         assert!(site.has_rows(name));
     }
+}
+
+#[test]
+fn room_that_was_promised_twice_is_freed_or_is_a_condition_but_not_during_a_rollback() {
+    let site = Site::new();
+    site.take("p1", 3).unwrap();
+    site.take("s2", 3).unwrap();
+    let turn = || site.turn(&ScriptedApi::default()).unwrap().conditions;
+    site.directories()
+        .provide("restoring-1", "shop/db", site.measure_tenths(5), true)
+        .unwrap();
+    turn();
+    assert!(site.take("p3", 1).is_err());
+    assert_eq!(site.list_snapshots(), "p1 s2");
+    site.directories()
+        .rename("restoring-1", "pvc-large", "shop/db")
+        .unwrap();
+    turn();
+    assert_eq!(site.list_snapshots(), "p1");
+    site.directories()
+        .enlarge("pvc-large", site.measure_tenths(8))
+        .unwrap();
+    expect_raised("storage-overpromised", &turn());
 }

@@ -22,6 +22,7 @@ use super::args::Args;
 use super::claims::{Error, Restore, Wanted};
 use super::datastore::versions;
 use super::work::Source;
+use super::{target, way};
 use crate::backup::file::describe;
 use crate::backup::repository::is_mounted;
 use crate::commands::confirmed;
@@ -87,6 +88,11 @@ pub fn run(
             && !has_data(&one.saved.volume)
     });
     show(&plan, &wanted, &has_data);
+    let target = target::look(site, false).map_err(refuse)?;
+    if let Some(why) = target.sickness {
+        return Err(refuse(format!("{why}. See `two-node-ha status`")).into());
+    }
+    way::require_fit(&plan.weigh(), &target.limits, &site.config).map_err(refuse)?;
     if storage.is_none() && !wanted.is_empty() {
         return Err(refuse("its claims need [storage]: see two-node-ha-storage(7)").into());
     } else if args.options.dry_run {
@@ -121,14 +127,12 @@ pub fn run(
         .try_for_each(Restore::fetch)
         .map_err(|why| unfinished(why.to_string()))?;
     // The question and the files may have taken long.
-    let plan = compare(site, api, (name, source), &entries).map_err(unfinished)?;
-    write(&Keys::new(&site.paths, &site.config), &plan).map_err(unfinished)?;
-    let mut lacking = Vec::from_iter(
-        plan.items
-            .iter()
-            .filter(|one| matches!(one.fate, Fate::LeftOut(_)))
-            .map(name_item),
-    );
+    let mut plan = compare(site, api, (name, source), &entries).map_err(unfinished)?;
+    write(&Keys::new(&site.paths, &site.config), &mut plan).map_err(unfinished)?;
+    let mut lacking = Vec::from_iter(plan.items.iter().filter_map(|one| match one.fate {
+        Fate::LeftOut(why) => Some(format!("{} ({why})", name_item(one))),
+        _ => None,
+    }));
     for one in plan.items.iter().filter(|one| one.fate == Fate::Create) {
         let path = format!("/api/v1/namespaces/{name}/{}", one.resource);
         if let Err(why) = create(one, &|value| api.create_stored(&path, value)) {
@@ -259,8 +263,8 @@ fn show(plan: &Plan, wanted: &[Wanted<'_>], has_data: &dyn Fn(&str) -> bool) {
     );
 }
 
-/// Each write fails if its key has appeared meanwhile.
-fn write(keys: &Keys, plan: &Plan) -> Result<(), String> {
+/// Each write fails if its key has appeared meanwhile, as when a Deployment is quicker to make its ReplicaSet.
+fn write(keys: &Keys, plan: &mut Plan) -> Result<(), String> {
     let mut rounds = BTreeMap::<_, Vec<_>>::new();
     for one in &plan.items {
         if let Fate::Write(round) = one.fate {
@@ -284,11 +288,19 @@ fn write(keys: &Keys, plan: &Plan) -> Result<(), String> {
                         .map(|(there, _)| there.map(|there| there.value))
                 };
                 let written = keys.change(vec![add(one)]);
-                match find()? {
-                    None => written?,
-                    Some(there) if written.is_ok() || objects::has_same_uid(&there, &one.value) => {
+                let Some(there) = find()? else {
+                    written?;
+                    continue;
+                };
+                let [then, now] =
+                    [&one.value, &there].map(|value| objects::read_uid(value).unwrap_or_default());
+                match plan.pods.remove(&then) {
+                    Some(pods) => drop(plan.pods.insert(now, pods)),
+                    None if then == now => {}
+                    None if one.read_volume().is_some() => {
+                        return Err(format!("{} was created anew just now", name_item(one)));
                     }
-                    Some(_) => errln!(
+                    None => errln!(
                         "warning: {} was created anew meanwhile, and stays so",
                         name_item(one)
                     ),

@@ -74,10 +74,28 @@ pub fn choose(
     Ok(Way::Anew(why))
 }
 
+/// For writes that only add to a datastore in service, which would stop for all if it were full.
+pub fn require_fit(weight: &Weight, limits: &Limits, config: &Config) -> Result<(), String> {
+    check_requests(weight, limits, config)?;
+    fits_in_place(weight, limits, config).then_some(()).ok_or_else(|| {
+        format!("the datastore lacks room for about {} more. See two-node-ha-runbook(7), \"The volume has little room\"", rounded_size(weight.stored))
+    })
+}
+
 fn fits_in_place(weight: &Weight, limits: &Limits, config: &Config) -> bool {
+    // Between two batches, dqlite has to have room for the next piece of its log.
+    let (datastore, is_one_batch) = (
+        config.k8s.datastore(),
+        weight.writes < 1024 && weight.sent < 1 << 20,
+    );
+    let reserve = if datastore == Database::Etcd || is_one_batch {
+        0
+    } else {
+        for_log(datastore)
+    };
     limits.in_use + weight.stored < limits.quota
         && (limits.room).is_none_or(|room| {
-            measure_growth(weight, limits.in_use, room.database, config) <= room.free
+            measure_growth(weight, limits.in_use, room.database, config) + reserve <= room.free
         })
 }
 
@@ -201,7 +219,26 @@ mod tests {
             )
             .is_ok()
         };
-        assert_eq!([85 * MB, 90 * MB].map(fits), [false, true]);
+        assert_eq!([105 * MB, 125 * MB].map(fits), [false, true]);
+    }
+
+    #[test]
+    fn a_namespace_that_would_reach_etcds_quota_is_refused() {
+        let weight = Weight {
+            stored: 10 * MB,
+            ..Weight::default()
+        };
+        let limits = |in_use| Limits {
+            request: MB,
+            quota: 100 * MB,
+            in_use,
+            room: None,
+        };
+        assert_eq!(
+            [89 * MB, 90 * MB]
+                .map(|used| require_fit(&weight, &limits(used), &etcd_config()).is_ok()),
+            [true, false]
+        );
     }
 
     #[test]

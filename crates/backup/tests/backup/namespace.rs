@@ -227,6 +227,24 @@ fn what_would_be_collected_unreadable_or_without_its_data_is_left_out() {
 }
 
 #[test]
+fn a_claim_that_is_new_or_is_being_deleted_does_not_pass_for_the_backups() {
+    let ending = json!({"apiVersion": "v1", "kind": "Claim", "metadata": {"uid": "Claim-1", "deletionTimestamp": "now"}});
+    for (value, words) in [
+        (object("Claim-3", None, &[]), "created anew"),
+        (ending.to_string().into(), "still deleting"),
+    ] {
+        let now = Values::from_iter(
+            site()
+                .into_iter()
+                .chain(keyed([("persistentvolumeclaims/docs/db", value)])),
+        );
+        assert!(
+            matches!(find_fate(&site(), &now, "persistentvolumeclaims"), Some(Fate::LeftOut(why)) if why.contains(words))
+        );
+    }
+}
+
+#[test]
 fn a_namespace_that_is_being_deleted_or_is_not_in_the_backup_is_refused() {
     let ending = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"uid": "1", "deletionTimestamp": "now"}});
     let ending = Values::from_iter(
@@ -290,6 +308,6 @@ proptest! {
         prop_assert_eq!(objects::remove_addresses(&service), object("Service", None, &[port]));
         prop_assert_eq!(objects::remove_node_ports(&service), object("Service", None, &[field(1, field(1, &name)), field(3, &address), field(18, &address)]));
         let damaged = [b"k8s\0".to_vec(), field(2, &noise), noise].concat();
-        prop_assert!(objects::remove_addresses(&damaged).len() <= damaged.len() && !objects::has_same_uid(&damaged, &service));
+        prop_assert!(objects::remove_addresses(&damaged).len() <= damaged.len() && objects::read_uid(&damaged).is_none());
     }
 }

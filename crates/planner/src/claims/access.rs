@@ -9,16 +9,19 @@ use serde::{Deserialize, Serialize};
 pub struct FsGroup {
     /// Its number.
     pub group: u32,
-    /// The users that the pod names for its containers.
+    /// The users of the pod's containers. It is empty if the pod leaves one to the image, or has root, who may become any user.
     pub users: BTreeSet<u32>,
 }
 
 impl FsGroup {
     /// The mode for a file of this owner, as the kubelet would set it. But the pod's own files keep their permissions: the pod
-    /// may run already, and PostgreSQL refuses a directory that its group can write to.
+    /// may run already, and PostgreSQL refuses a directory that its group can write to. If its users are not known, any
+    /// private file may be its own.
     #[must_use]
     pub fn widen_mode(&self, owner: u32, mode: u32, is_directory: bool) -> u32 {
-        let is_own = self.users.contains(&owner) || self.users.is_empty() && owner == self.group;
+        let is_own = self.users.contains(&owner)
+            || owner == self.group
+            || self.users.is_empty() && mode & 0o040 == 0;
         mode | match (is_own, is_directory) {
             (true, true) => 0o2000,
             (true, false) => 0,
@@ -70,6 +73,29 @@ impl Access {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_file_that_may_be_the_pods_own_secret_is_opened_to_its_group() {
+        let widen = |users: &[u32], owner, mode| {
+            FsGroup {
+                group: 7,
+                users: users.iter().copied().collect(),
+            }
+            .widen_mode(owner, mode, false)
+        };
+        assert_eq!(
+            [
+                widen(&[5], 5, 0o640),
+                widen(&[5], 7, 0o600),
+                widen(&[], 6, 0o600)
+            ],
+            [0o640, 0o600, 0o600]
+        );
+        assert_eq!(
+            [widen(&[5], 6, 0o600), widen(&[], 0, 0o644)],
+            [0o660, 0o664]
+        );
+    }
 
     #[test]
     fn only_numbers_that_the_kernel_takes_as_they_are_pass() {

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 pub use access::{Access, FsGroup};
-use listing::{CLONING, Entry, State};
+use listing::{CLONING, Entry, RESTORING, State};
 use snapshots::Snapshot;
 
 /// A claim has a file for so many bytes, as on ext4. Files take room that no quota of blocks counts.
@@ -150,6 +150,16 @@ pub struct View {
     pub groups: BTreeMap<String, FsGroup>,
 }
 
+impl View {
+    /// Whether a restore or a rollback is unfinished. It may need any snapshot, and its shared blocks are counted twice.
+    #[must_use]
+    pub fn is_restoring(&self) -> bool {
+        self.directories
+            .keys()
+            .any(|name| name.starts_with(RESTORING))
+    }
+}
+
 /// Work on all files of a claim. A process of its own does it, which a release of the storage may kill.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -262,7 +272,9 @@ pub fn plan(view: &View) -> Vec<ClaimStep<'_>> {
                 .checked_sub(more.saturating_add(view.free - free));
             match limit.and_then(|limit| snapshots::choose_victims(&view.snapshots, limit, 0)) {
                 // A rollback may be reading one.
-                Some(victims) if !victims.is_empty() && !view.is_cloning => {
+                Some(victims)
+                    if !victims.is_empty() && !view.is_cloning && !view.is_restoring() =>
+                {
                     ClaimStep::GiveWay(claim, victims)
                 }
                 _ => ClaimStep::Refuse(
@@ -313,9 +325,11 @@ fn plan_clone<'a>(view: &'a View, entries: &[Entry], claim: &'a Claim) -> (Claim
         (_, None) => format!(
             "its dataSource {name} is no bound claim on the storage: see `two-node-ha claims list`"
         ),
-        (_, Some(source)) if source.wanted > claim.wanted => format!(
-            "it asks for less than its dataSource {name}. Delete it, and ask for at least as much"
-        ),
+        (_, Some(source)) if source.granted.unwrap_or(0).max(source.wanted) > claim.wanted => {
+            format!(
+                "it asks for less than its dataSource {name}. Delete it, and ask for at least as much"
+            )
+        }
         _ => {
             let more = claim
                 .wanted

@@ -3,6 +3,7 @@
 //! A snapshot never changes, so the blocks that it holds are known once it is taken. All of them count, also those that its
 //! claim still has: a pod may overwrite them at any time. Snapshots get only room that no claim is promised (V7).
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -29,9 +30,34 @@ pub struct Snapshot {
     pub room: u64,
 }
 
-/// Those that give way first come last, so their deletion changes the room of no other.
+/// Those that give way first come last, so their deletion changes the room of no other. Of the schedule's, the newest that
+/// lacks no claim comes first.
 pub fn sort(all: &mut [Snapshot]) {
-    all.sort_by_key(|one| (one.scheduled, std::cmp::Reverse(one.number)));
+    let whole = all
+        .iter()
+        .filter(|one| one.scheduled && one.missing.is_empty());
+    let whole = whole.map(|one| one.number).max();
+    all.sort_by_key(|one| {
+        (
+            one.scheduled,
+            Some(one.number) != whole,
+            Reverse(one.number),
+        )
+    });
+}
+
+/// Those of the sorted snapshots that `keep` newer ones of the schedule replace. One that lacks a claim replaces no whole one.
+#[must_use]
+pub fn list_expired(all: &[Snapshot], keep: usize) -> Vec<&Snapshot> {
+    let scheduled = all.iter().filter(|one| one.scheduled);
+    let is_replaced = |old: &&Snapshot| {
+        let newer = scheduled.clone().filter(|one| one.number > old.number);
+        newer
+            .filter(|one| one.missing.is_empty() || !old.missing.is_empty())
+            .count()
+            >= keep
+    };
+    scheduled.clone().filter(is_replaced).collect()
 }
 
 /// The room that they take together.
@@ -40,7 +66,7 @@ pub fn sum(all: &[Snapshot]) -> u64 {
     all.iter().fold(0, |sum, one| sum.saturating_add(one.room))
 }
 
-/// The fewest of the sorted snapshots without which the others take at most `limit`. The newest `spared` of the schedule
+/// The fewest of the sorted snapshots without which the others take at most `limit`. The first `spared` of the schedule
 /// stay. `None` if no deletion would be enough.
 #[must_use]
 pub fn choose_victims(all: &[Snapshot], limit: u64, spared: usize) -> Option<&[Snapshot]> {
@@ -51,10 +77,12 @@ pub fn choose_victims(all: &[Snapshot], limit: u64, spared: usize) -> Option<&[S
         .map(|(_, victims)| victims)
 }
 
-/// The newest of the schedule among the sorted snapshots.
+/// The newest of the schedule.
 #[must_use]
 pub fn find_latest(all: &[Snapshot]) -> Option<&Snapshot> {
-    all.iter().find(|one| one.scheduled)
+    all.iter()
+        .filter(|one| one.scheduled)
+        .max_by_key(|one| one.number)
 }
 
 /// Whether the present hour, day or week has no snapshot of the schedule yet.
@@ -91,6 +119,24 @@ mod tests {
         assert_eq!(choose(49, 0), Some(vec![2]));
         assert_eq!(choose(20, 0), Some(vec![5, 3, 2]));
         assert_eq!([choose(19, 0), choose(29, 1)], [None, None]);
+    }
+
+    #[test]
+    fn snapshots_that_lack_a_claim_expire_and_give_way_before_the_last_whole_one() {
+        let mut all = take(&[true; 4]);
+        all[..2]
+            .iter_mut()
+            .for_each(|one| one.missing.push("shop/db".into()));
+        sort(&mut all);
+        assert_eq!(
+            Vec::from_iter(all.iter().map(|one| one.number)),
+            [2, 4, 3, 1]
+        );
+        assert_eq!(
+            Vec::from_iter(list_expired(&all, 1).iter().map(|one| one.number)),
+            [3, 1]
+        );
+        assert_eq!(find_latest(&all).unwrap().number, 4);
     }
 
     #[test]

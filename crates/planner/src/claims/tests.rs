@@ -249,6 +249,22 @@ fn snapshots_of_the_schedule_give_way_to_a_claim_unless_one_may_be_in_use() {
 }
 
 #[test]
+fn no_snapshot_gives_way_beside_an_interrupted_rollback() {
+    let view = View {
+        claims: vec![claim("new", 15)],
+        unpromised: 20,
+        snapshots: vec![Snapshot {
+            scheduled: true,
+            room: 10,
+            ..Snapshot::default()
+        }],
+        directories: [("restoring-1".into(), Directory::default())].into(),
+        ..View::default()
+    };
+    assert!(matches!(plan(&view)[..], [ClaimStep::Refuse(..)]));
+}
+
+#[test]
 fn a_group_is_applied_once_and_not_against_an_annotation() {
     let (mut view, group) = (
         bound(),

@@ -14,7 +14,7 @@ pub(super) const KEYS: &[Key] = &[
     )
     .more(
         "two-node-ha-backup.timer starts the backup. `two-node-ha status` warns if a backup has failed, or is \
-         overdue. See two-node-ha-backup(7).",
+         overdue. Unless this key is given, the backups from before the first scheduled one are never deleted. See two-node-ha-backup(7).",
     )
     .default("\"daily\""),
     key("backup.time", Text, "The local time of day for a daily or weekly backup, in place of midnight. Each node begins within 20 minutes of it.")
