@@ -274,3 +274,17 @@ tests:
           - { labels: '{alertname="TwoNodeHaClaimFillingUp", claim="grows"}', value: 1 }
           - { labels: '{alertname="TwoNodeHaClaimFillingUp", claim="files"}', value: 1 }
           - { labels: '{alertname="TwoNodeHaReleasedVolumes"}', value: 1 }
+
+  - name: a pair whose nodes are both gone is silent, also beside a pair of its name that has one node left
+    interval: 1m
+    input_series:
+      - { series: 'two_node_ha_pair_info{instance="a1", pair="ha", uid="a"}', values: "1x10 stale" }
+      - { series: 'two_node_ha_observed_timestamp_seconds{instance="a1"}', values: "0+60x10 stale" }
+      - { series: 'two_node_ha_pair_info{instance="b1", pair="ha", uid="b"}', values: "1x10 stale" }
+      - { series: 'two_node_ha_pair_info{instance="b2", pair="ha", uid="b"}', values: "1x60" }
+      - { series: 'two_node_ha_observed_timestamp_seconds{instance="b2"}', values: "0+60x60" }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 30m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="TwoNodeHaPairSilent", alertstate="firing", pair="ha", severity="critical", uid="a"}', value: 1 }

@@ -21,6 +21,20 @@ groups:
             for this node.
           action: systemctl status two-node-ha-metrics.timer two-node-ha-metrics.service
 
+      - alert: TwoNodeHaPairSilent
+        expr: >-
+          max by (pair, uid) (last_over_time(two_node_ha_pair_info[7d])) unless on (pair, uid)
+          (two_node_ha_pair_info and ignoring (pair, uid) (time() - two_node_ha_observed_timestamp_seconds < 300))
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Neither node of the pair {{ $labels.pair }} ({{ $labels.uid }}) reports.
+          description: >-
+            The site may be off, or cut off, and no other alert can fire for it. This one ends by itself a week after
+            the last report.
+          action: two-node-ha status
+
       - alert: TwoNodeHaAgentSilent
         expr: two_node_ha_up{source="agent"} == 0
         # A node that boots during a takeover holds its agent back for up to 150 s.

@@ -2,6 +2,7 @@
 //! message. The loop stays responsive to Pacemaker.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::Duration;
@@ -51,6 +52,7 @@ pub(super) struct QuestionThreads {
     resources: [String; 2],
     within: Duration,
     facts: Facts,
+    has_asked: AtomicBool,
     sender: Sender<Message>,
 }
 
@@ -74,6 +76,7 @@ impl QuestionThreads {
             ],
             within: config.peer.connect_timeout + ANSWER_MARGIN,
             facts: two_node_ha_config::facts(config),
+            has_asked: AtomicBool::default(),
             sender,
         }
     }
@@ -105,15 +108,36 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
     }
 }
 
+/// The pause between two tries to give the peer a new agent's configuration.
+const RESEND: Duration = Duration::from_secs(60);
+
+/// A configuration changes only with a start of the agent. So the first question `insists`: a settled pair may ask no further
+/// one, and the peer would go on comparing the old configuration.
+fn deliver(mut has_failed: bool, insists: bool, send: impl Fn() -> bool, pause: impl Fn()) {
+    loop {
+        if has_failed {
+            pause();
+        }
+        has_failed = !send();
+        if !has_failed || !insists {
+            return;
+        }
+    }
+}
+
 impl Questions for QuestionThreads {
     fn ask_peer(&self) {
         let (client, within, sender) = (self.client.clone(), self.within, self.sender.clone());
-        let facts = self.facts.clone();
+        let (facts, is_first) = (
+            self.facts.clone(),
+            !self.has_asked.swap(true, Ordering::Relaxed),
+        );
         thread::spawn(move || {
             let answer = client.ask(&Request::Report { version: VERSION }, within);
             let send_configuration = answer
                 .as_ref()
-                .is_ok_and(|answer| lacks_configuration(answer, &facts));
+                .map_or(is_first, |answer| lacks_configuration(answer, &facts));
+            let has_failed = answer.is_err();
             // The loop may have ended.
             let answer = read_report(answer.map_err(|error| error.to_string()));
             let _ = sender.send(Input::PeerAnswered(answer).into());
@@ -122,9 +146,10 @@ impl Questions for QuestionThreads {
                     version: VERSION,
                     config: facts,
                 };
-                if let Err(error) = client.ask(&request, within) {
-                    tracing::debug!(%error, "the peer did not receive this node's configuration");
-                }
+                let send = || {
+                    client.ask(&request, within).inspect_err(|error| tracing::debug!(%error, "the peer did not receive this node's configuration")).is_ok()
+                };
+                deliver(has_failed, is_first, send, || thread::sleep(RESEND));
             }
         });
     }
@@ -218,6 +243,21 @@ mod tests {
     use super::*;
     use two_node_ha_planner::State;
     use two_node_ha_planner::world::{config, report};
+
+    #[test]
+    fn a_new_agents_configuration_is_sent_until_it_arrives() {
+        let count = |insists| {
+            let (tries, pauses) = (std::cell::Cell::new(0), std::cell::Cell::new(0));
+            deliver(
+                false,
+                insists,
+                || tries.replace(tries.get() + 1) == 2,
+                || pauses.set(pauses.get() + 1),
+            );
+            (tries.get(), pauses.get())
+        };
+        assert_eq!([true, false].map(count), [(3, 2), (1, 0)]);
+    }
 
     #[test]
     fn the_configuration_is_sent_once() {

@@ -165,7 +165,6 @@ fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
         pacemaker("pending", ""),
         with_history("action='on' target='beta' status='success'", ""),
         with_history("action='reboot' target='alpha' status='success'", ""),
-        Scripted::new().absent("stonith_admin"),
     ] {
         let root = tempfile::tempdir().unwrap();
         let (state, api) = (started(&root), cluster());
@@ -179,6 +178,24 @@ fn a_clean_leave_or_a_failed_fencing_changes_nothing_and_names_alone() {
                 .contains("`two-node-ha alone`")
         );
     }
+}
+
+#[test]
+fn a_pacemaker_that_does_not_answer_changes_nothing_and_is_no_reason_for_alone() {
+    let (root, runner) = (
+        tempfile::tempdir().unwrap(),
+        Scripted::new().absent("stonith_admin"),
+    );
+    let (state, api) = (started(&root), cluster());
+    Mover::new(&config(), &runner, &state)
+        .unwrap()
+        .turn(&api, Instant::now());
+    assert_eq!(api.requests(), [""; 0]);
+    let said = expect_raised("pods-do-not-move", state.report().warning.as_slice()).to_string();
+    assert!(
+        said.contains("NOT KNOWN") && !said.contains("alone"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -106,8 +106,15 @@ impl<'a> Tracker<'a> {
         }
         self.follow(view, now);
         let stranded = view.stranded().count();
-        let is_unconfirmed = matches!(power, PeerPower::Unconfirmed | PeerPower::Unknown);
-        self.warning = if is_unconfirmed && stranded > 0 {
+        self.warning = if *power == PeerPower::Unknown && stranded > 0 {
+            self.summary.waiting = stranded;
+            let what = format!(
+                "it is NOT KNOWN whether {peer} is off, since Pacemaker has not answered, so its pods are not moved yet"
+            );
+            Some(STUCK.raise(what).with_remedy(
+                "the agent asks again; `journalctl -u two-node-ha-k8s` has the reason",
+            ))
+        } else if *power == PeerPower::Unconfirmed && stranded > 0 {
             self.summary.waiting = stranded;
             let what = format!(
                 "{peer} is not in the cluster, and nothing confirms that it is off, so its pods are not moved"

@@ -20,7 +20,7 @@ use crate::site::Site;
 /// Tell a person if something is wrong, by notify.command and notify.webhook
 ///
 /// A timer runs this each minute. A message has the text of `status`, and is sent only if one is due. The voter
-/// also tells Kubernetes by an event when the spare cannot take over.
+/// also tells Kubernetes whether the spare can take over.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// Send a test message now, with the current state
@@ -49,9 +49,14 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     } else {
         Ok(())
     };
-    if !args.test && picture.is_voter_here() && !picture.lacks_an_answer() {
+    if !args.test && picture.is_voter_here() {
         let record = || Ok(event::record(&*site.kube()?, &picture)?);
-        if let Err(why) = event::skip_while_well(&site.paths, &picture, record) {
+        if let Err(why) = event::skip_while_well(
+            &site.paths,
+            &picture,
+            two_node_ha_node::clock::now(),
+            record,
+        ) {
             errln!(
                 "Kubernetes was not told whether the spare can take over, and the next run tries again: {why}"
             );

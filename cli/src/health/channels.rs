@@ -20,6 +20,7 @@ fn received(condition: &Condition) -> PairStatus {
 
 fn metrics_of(pair: PairStatus) -> String {
     metrics(&Seen {
+        uid: None,
         version: "1",
         at: 0,
         pair,

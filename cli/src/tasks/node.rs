@@ -65,6 +65,9 @@ impl Node<'_> {
             Task::Wipe => self.wipe()?,
             Task::RevokeToken(token) => self.revoke_token(token)?,
             Task::RestoreFiles(files) => self.restore_files(files)?,
+            Task::WriteMissing(files) => {
+                files.write_missing(paths).map_err(|why| why.to_string())?
+            }
             Task::KeepSettings => readdressing::keep_settings(paths, config)?,
             Task::Look => return self.look().map(|found| Answer::State(Box::new(found))),
             Task::Files => self.files()?,

@@ -113,6 +113,8 @@ pub enum Task {
     },
     /// Put back those of these files that a join has overwritten.
     RestoreFiles(KeptFiles),
+    /// Write those of these files that do not exist, for root alone.
+    WriteMissing(KeptFiles),
     /// Return those of these addresses that no interface has.
     LackingAddresses(Vec<IpAddr>),
     /// Return those of these files that do not exist.

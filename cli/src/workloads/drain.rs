@@ -120,6 +120,8 @@ fn clean(api: &dyn Api, node: &Node, is_voter: Option<bool>) -> Result<(), Strin
         Some(_) => object.set_mark(api, None),
         None => Ok(()),
     })?;
+    // A restored one is old, and the voter writes it anew.
+    change(api, node, |object| object.remove_verdict(api))?;
     uncordon(api, node)?;
     Ok(is_voter.map_or(Ok(()), |is| {
         change(api, node, |object| object.set_voter(api, is))

@@ -20,6 +20,9 @@ pub(super) const STORAGE: [&str; 2] = ["two-node-ha/storage", "mounted"];
 /// The voter's label, which `kubectl get nodes` shows as a role.
 const VOTER: &str = "node-role.kubernetes.io/voter";
 
+/// The type of our condition. As with the node problem detector, `True` is the problem.
+const CANNOT_TAKE_OVER: &str = "TwoNodeHaCannotTakeOver";
+
 /// Begins the annotation of a node that has cordoned itself.
 const SHUTDOWN: &str = "shutdown of boot ";
 /// Key, value and effect of the taint.
@@ -114,6 +117,50 @@ impl NodeObject {
             true => Ok(()),
             false => self.patch(api, json!({"labels": {VOTER: is.then_some("")}}), json!({})),
         }
+    }
+
+    /// Says whether the pair's spare cannot take over, as of now. `None` is not known.
+    pub fn set_verdict(
+        &self,
+        api: &dyn Api,
+        cannot: Option<bool>,
+        reason: &str,
+        message: &str,
+    ) -> Result<(), ApiError> {
+        let (now, status) = (
+            humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string(),
+            cannot.map_or("Unknown", |is| if is { "True" } else { "False" }),
+        );
+        let mut own = json!({"type": CANNOT_TAKE_OVER, "status": status, "reason": reason, "message": message, "lastHeartbeatTime": now});
+        if self
+            .find_verdict()
+            .is_none_or(|before| before.status != status)
+        {
+            own["lastTransitionTime"] = now.into();
+        }
+        self.patch_condition(api, own)
+    }
+
+    pub fn remove_verdict(&self, api: &dyn Api) -> Result<(), ApiError> {
+        self.find_verdict().map_or(Ok(()), |_| {
+            self.patch_condition(api, json!({"type": CANNOT_TAKE_OVER, "$patch": "delete"}))
+        })
+    }
+
+    fn find_verdict(&self) -> Option<&Condition> {
+        self.status
+            .conditions
+            .iter()
+            .find(|one| one.kind == CANNOT_TAKE_OVER)
+    }
+
+    /// The server merges conditions by their type, so this needs no version.
+    fn patch_condition(&self, api: &dyn Api, condition: Value) -> Result<(), ApiError> {
+        api.change(
+            Method::PATCH,
+            &format!("{NODES}/{}/status", self.name()),
+            &json!({"status": {"conditions": [condition]}}),
+        )
     }
 
     /// Whether a volume that names this host is on this node.

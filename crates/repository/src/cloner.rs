@@ -1,7 +1,9 @@
 //! Clones that stay on the storage: snapshots of claims, and claims that are made from a snapshot or from another claim.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use two_node_ha_disk::{io_error, private_directory};
@@ -11,10 +13,10 @@ use two_node_ha_host::store::Record;
 use two_node_ha_kube::Api;
 use two_node_ha_node::{Paths, claim_data, claims_root};
 use two_node_ha_planner::claims::snapshots::Snapshot;
-use two_node_ha_trees::{Entry, Walk, visit_extents};
+use two_node_ha_trees::visit_extents;
 
-use crate::cloning::Cloning;
-use crate::descriptions::{self, watched};
+use crate::cloning::{Beside, Cloning};
+use crate::descriptions::watched;
 use crate::error::Error;
 use crate::fill::{empty, put_in_place};
 use crate::inventory::Inventory;
@@ -37,6 +39,13 @@ struct Held {
     files: u64,
 }
 
+impl Held {
+    fn add(&mut self, other: Self) {
+        self.blocks |= other.blocks;
+        self.files += other.files;
+    }
+}
+
 impl Cloner<'_> {
     fn watch(&self) -> Result<(), Error> {
         let is_here = claims_root(self.point).exists()
@@ -57,9 +66,12 @@ impl Cloner<'_> {
 
     /// The room that a snapshot of these claims would take now, beside those that are there.
     pub fn measure(&self, claims: &[Saved], listed: &Listed) -> Result<u64, Error> {
+        // What is not on the disk has no blocks yet.
+        (File::open(self.point).and_then(|top| Ok(rustix::fs::syncfs(top)?)))
+            .map_err(io_error("flush", self.point))?;
         let mut held = Held::default();
-        for top in claims.iter().map(|one| self.locate(one)) {
-            self.add_blocks(&mut held, &top, Walk::flushing(&top))?;
+        for one in claims {
+            held.add(self.read_blocks(&self.locate(one))?);
         }
         for one in &listed.all {
             held.blocks -= Snapshots(self.point).read_blocks(&one.name)?;
@@ -67,26 +79,15 @@ impl Cloner<'_> {
         Ok(count_room(held.blocks.len(), held.files))
     }
 
-    fn add_blocks(
-        &self,
-        held: &mut Held,
-        top: &Path,
-        entries: impl Iterator<Item = Result<Entry, two_node_ha_trees::Error>>,
-    ) -> Result<(), Error> {
-        watched(&|| self.watch(), |go_on| {
-            for entry in entries.take_while(|_| go_on()) {
-                let entry = entry?;
-                held.files += 1;
-                if entry.has_content() {
-                    visit_extents(top, &entry, |start, length| {
-                        _ = held
-                            .blocks
-                            .insert_range(start / BLOCK..(start + length).div_ceil(BLOCK))
-                    })?;
-                }
-            }
-            Ok(())
-        })
+    fn read_blocks(&self, top: &Path) -> Result<Held, Error> {
+        let mut blocks = Blocks::new();
+        let add = |start: u64, length: u64| {
+            _ = blocks.insert_range(start / BLOCK..(start + length).div_ceil(BLOCK))
+        };
+        let files = watched(&|| self.watch(), |go_on| {
+            Ok(visit_extents(top, go_on, add)?)
+        })?;
+        Ok(Held { blocks, files })
     }
 
     /// Makes the staged snapshot, and returns the longest freeze. A person's has all claims or fails; `manifest` says what one of
@@ -98,26 +99,32 @@ impl Cloner<'_> {
         manifest: &mut Manifest,
         is_one_moment: bool,
     ) -> Result<Duration, Error> {
-        let (store, spool) = (Snapshots(self.point), &self.make_spool()?);
+        let (store, read) = (Snapshots(self.point), Mutex::new(BTreeMap::new()));
         let top = &store.staged();
         private_directory(top).map_err(io_error("create", top))?;
+        let beside = &|one: &Saved| {
+            let held = self.read_blocks(&one.locate(top))?;
+            read.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(one.claim.clone(), held);
+            Ok(())
+        };
         let longest_freeze = self.clone(
             api,
             (&|one| self.locate(one), top),
             manifest,
             is_one_moment,
-            spool,
+            beside,
         )?;
         if !snapshot.scheduled || manifest.claims.is_empty() {
             require_all(manifest)?;
         }
-        let mut held = Held::default();
+        let (mut held, mut read) = (
+            Held::default(),
+            read.into_inner().unwrap_or_else(PoisonError::into_inner),
+        );
         for one in &mut manifest.claims {
-            self.add_blocks(
-                &mut held,
-                &one.locate(top),
-                descriptions::read(Some(spool), one)?,
-            )?;
+            held.add(read.remove(&one.claim).unwrap_or_default());
             one.description = None;
         }
         manifest.write(&top.join(MANIFEST))?;
@@ -168,7 +175,7 @@ impl Cloner<'_> {
             (&|_| source.into(), data),
             &mut manifest,
             true,
-            &self.make_spool()?,
+            &|_| Ok(()),
         )?;
         require_all(&manifest)?;
         // The comparison passes over what has vanished.
@@ -182,7 +189,7 @@ impl Cloner<'_> {
         (source, top): (&dyn Fn(&Saved) -> PathBuf, &Path),
         manifest: &mut Manifest,
         is_one_moment: bool,
-        spool: &File,
+        beside: Beside<'_>,
     ) -> Result<Duration, Error> {
         let cloning = Cloning {
             paths: self.paths,
@@ -191,7 +198,8 @@ impl Cloner<'_> {
             top,
             is_one_moment,
             freeze_timeout: self.freeze_timeout,
-            spool,
+            beside,
+            spool: &self.make_spool()?,
             last: &Inventory::default(),
             watch: &|| self.watch(),
         };

@@ -11,16 +11,20 @@ use two_node_ha_host::freezer::{self, Freeze};
 use two_node_ha_kube::{Api, claim_user};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::claims::backup::group;
+use two_node_ha_trees::load_inodes;
 
 use crate::cause;
+use crate::descriptions::watched;
 use crate::error::Error;
 use crate::inventory::Inventory;
-use crate::judging::{Judge, Judged, describe, visit};
+use crate::judging::{Judge, Judged, describe};
 use crate::manifest::{Manifest, Saved};
 use crate::program::{self, Output, Watch};
 
 /// How often a group is tried whose pods start or end just then.
 const ATTEMPTS: u32 = 3;
+
+pub type Beside<'a> = &'a (dyn Fn(&Saved) -> Result<(), Error> + Sync);
 
 pub struct Cloning<'a> {
     pub paths: &'a Paths,
@@ -30,6 +34,8 @@ pub struct Cloning<'a> {
     pub source: &'a dyn Fn(&Saved) -> PathBuf,
     /// The clones are made below this directory.
     pub top: &'a Path,
+    /// Reads a clone, while that is compared with its description.
+    pub beside: Beside<'a>,
     /// Whether claims that share no pod are of one moment, too.
     pub is_one_moment: bool,
     pub freeze_timeout: Duration,
@@ -170,14 +176,25 @@ impl Cloning<'_> {
     }
 
     fn judge(&self, saved: &Saved) -> Result<Judged, Error> {
-        Judge {
+        let judge = Judge {
             source: &(self.source)(saved),
             clone: &saved.locate(self.top),
             spool: self.spool,
             last: self.last,
             watch: self.watch,
-        }
-        .run(saved)
+        };
+        let beside = self.beside;
+        std::thread::scope(|scope| {
+            let other = std::thread::Builder::new().spawn_scoped(scope, || beside(saved));
+            let (other, judged) = (
+                other.map_err(io_error("start a thread to read", self.top))?,
+                judge.run(saved),
+            );
+            other
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                .and(judged)
+        })
     }
 
     /// Returns the claims with the descriptions of their own files.
@@ -189,7 +206,9 @@ impl Cloning<'_> {
     ) -> Result<Vec<Saved>, Error> {
         // The disk is waited for before the freeze.
         for one in claims {
-            visit(&(self.source)(one), self.watch, |_| Ok(()))?;
+            watched(self.watch, |go_on| {
+                Ok(load_inodes(&(self.source)(one), go_on)?)
+            })?;
             let target = one.locate(self.top);
             target
                 .parent()
@@ -251,7 +270,7 @@ impl Cloning<'_> {
             .map_err(io_error("freeze the pods noted in", &self.paths.frozen()))?;
         while !freeze.holds() {
             watch()?;
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(Duration::from_micros(200));
         }
         for one in claims {
             let source = (self.source)(one);

@@ -17,20 +17,12 @@ fn require(go_on: GoOn<'_>) -> Result<(), Error> {
         .ok_or(two_node_ha_trees::Error::Interrupted.into())
 }
 
-pub fn visit(
-    top: &Path,
-    watch: Watch<'_>,
-    mut each: impl FnMut(Entry) -> Result<(), Error>,
-) -> Result<(), Error> {
-    watched(watch, |go_on| {
-        Walk::new(top).try_for_each(|entry| require(go_on).and_then(|()| each(entry?)))
-    })
-}
-
 /// Returns the offset of the description.
 pub fn describe(top: &Path, spool: &File, watch: Watch<'_>) -> Result<u64, Error> {
     let (offset, mut writer) = append(spool)?;
-    visit(top, watch, |entry| Ok(writer.add(&entry)?))?;
+    watched(watch, |go_on| {
+        Walk::new(top).try_for_each(|entry| require(go_on).and_then(|()| Ok(writer.add(&entry?)?)))
+    })?;
     writer.finish()?;
     Ok(offset)
 }

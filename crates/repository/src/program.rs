@@ -183,7 +183,8 @@ pub fn run(
                 return Ok(status);
             }
             sleep(
-                (began.elapsed() / 20).clamp(Duration::from_millis(2), Duration::from_millis(100)),
+                (began.elapsed() / 20)
+                    .clamp(Duration::from_micros(200), Duration::from_millis(100)),
             );
         }
     };

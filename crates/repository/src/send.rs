@@ -198,6 +198,7 @@ impl Job<'_> {
             api: Some(api),
             source: &|saved| claim_data(clone.0, &saved.volume),
             top: &top,
+            beside: &|_| Ok(()),
             is_one_moment: false,
             freeze_timeout: self.config.backup.freeze_timeout,
             spool,

@@ -29,13 +29,16 @@ pub(crate) fn has_vanished(error: &io::Error) -> bool {
     )
 }
 
-/// A pod may have put a symbolic link or a FIFO into the file's place.
 fn open(top: &Path, entry: &Entry, access: OFlags) -> io::Result<File> {
-    let (top, path) = (File::open(top)?, entry.as_path());
+    open_below(&File::open(top)?, entry.as_path(), access)
+}
+
+/// A pod may have put a symbolic link or a FIFO into the file's place.
+pub(crate) fn open_below(top: &File, path: &Path, access: OFlags) -> io::Result<File> {
     let flags = access | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = match openat2(&top, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+    let file = match openat2(top, path, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
         // Before Linux 5.6, and under some seccomp filters.
-        Err(Errno::NOSYS | Errno::PERM) => openat(&top, path, flags, Mode::empty()),
+        Err(Errno::NOSYS | Errno::PERM) => openat(top, path, flags, Mode::empty()),
         file => file,
     };
     let file = File::from(file?);
@@ -57,22 +60,6 @@ pub(crate) fn measure_holes(top: &Path, entry: &Entry) -> io::Result<u64> {
         (at, data) = (end, data + end - start);
     }
     Ok(entry.length.saturating_sub(data))
-}
-
-/// Passes on the start and the length of each range of the disk that a file has. A file that has vanished has none.
-pub fn visit_extents(
-    top: &Path,
-    entry: &Entry,
-    mut each: impl FnMut(u64, u64),
-) -> Result<(), Error> {
-    let visited = open(top, entry, OFlags::RDONLY).and_then(|file| {
-        fiemap::Fiemap::new(file)
-            .try_for_each(|extent| extent.map(|one| each(one.fe_physical, one.fe_length)))
-    });
-    match visited {
-        Err(error) if has_vanished(&error) => Ok(()),
-        visited => Ok(visited.map_err(io_error("read the extents of", &entry.locate(top)))?),
-    }
 }
 
 fn is_zero(block: &[u8]) -> bool {

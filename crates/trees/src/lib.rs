@@ -15,6 +15,7 @@ mod entry;
 mod error;
 mod group;
 mod mend;
+mod passes;
 #[cfg(feature = "testing")]
 #[allow(clippy::unwrap_used, reason = "a part of tests")]
 pub mod random;
@@ -22,10 +23,11 @@ mod stream;
 mod walk;
 
 pub use compare::{Aspect, Pair, pair};
-pub use content::{Digests, GoOn, dig_holes, digest, visit_extents, write_sparse};
+pub use content::{Digests, GoOn, dig_holes, digest, write_sparse};
 pub use entry::{Attribute, Entry, Room};
 pub use error::Error;
 pub use group::set_group;
 pub use mend::create_sparse;
+pub use passes::{load_inodes, visit_extents};
 pub use stream::{Reader, Writer};
 pub use walk::{Walk, is_unchanged};

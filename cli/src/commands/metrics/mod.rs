@@ -9,10 +9,12 @@ use std::process::ExitCode;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
+use sha2::{Digest as _, Sha256};
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::store::last_backup::LastBackup;
 use two_node_ha_host::{certificates, mounts};
+use two_node_ha_kube::Credentials;
 use two_node_ha_node::Paths;
 use two_node_ha_node::clock;
 use two_node_ha_protocol::storage::ClaimsOrder;
@@ -106,6 +108,10 @@ fn look(site: &Site) -> Seen<'static> {
         backup: LastBackup::of(paths)
             .succeeded
             .filter(|_| config.backup.makes_files()),
+        // Both nodes have it, it outlasts `replace` and `rotate`, and it needs no API.
+        uid: Credentials::read(config, paths)
+            .ok()
+            .map(|own| format!("{:.8x}", Sha256::digest(own.authority.trim_ascii()))),
         pair: gather::conclusive_picture(site, PATIENCE),
         claims: answer(&claims, until).unwrap_or_default(),
         drbd: answer(&drbd, until)

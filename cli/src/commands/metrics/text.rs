@@ -39,11 +39,13 @@ pub struct Seen<'a> {
     pub certificate: Option<u64>,
     /// When the last backup was made, in Unix seconds.
     pub backup: Option<u64>,
+    /// What tells this pair from another of its name.
+    pub uid: Option<String>,
     /// The claims, where the storage is mounted.
     pub claims: Vec<Entry>,
 }
 
-/// All metrics. But for those of the claims, a label has one of a few fixed values, never the name of a node or a message.
+/// All metrics. But for those of the pair and the claims, a label has one of a few fixed values, never the name of a node or a message.
 pub fn text(seen: &Seen<'_>) -> String {
     let mut out = Text(String::new());
     let config = &seen.pair.config;
@@ -54,6 +56,18 @@ pub fn text(seen: &Seen<'_>) -> String {
         "The version of two-node-ha that collected these metrics.",
         "version",
         [(seen.version, 1)],
+    );
+    out.head(
+        "pair_info",
+        "The pair of this node: cluster.name, and a digest of its cluster's certificate authority.",
+    );
+    let (name, uid) = (
+        make_plain(&config.cluster.name),
+        seen.uid.as_deref().unwrap_or_default(),
+    );
+    let _ = writeln!(
+        out.0,
+        "two_node_ha_pair_info{{pair=\"{name}\",uid=\"{uid}\"}} 1"
     );
     out.family(
         "datastore_info",
@@ -477,6 +491,7 @@ exists -
             mount: Some(Mount::ReadWrite),
             certificate: Some(1_827_000_000),
             backup: Some(1_795_990_000),
+            uid: Some("5f3a09c1".into()),
             claims: vec![Entry {
                 claim: "shop/\"db\n".into(),
                 volume: "pvc-1".into(),
@@ -506,6 +521,7 @@ exists -
             mount: None,
             certificate: None,
             backup: None,
+            uid: None,
             claims: Vec::new(),
         };
         let text = text(&seen);

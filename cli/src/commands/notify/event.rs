@@ -1,4 +1,4 @@
-//! Tells Kubernetes whether the spare can take over.
+//! Tells Kubernetes whether the spare can take over: by a condition of both Nodes, and by events.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,11 +11,14 @@ use crate::health::picture::PairStatus;
 
 const CAN: &str = "CanTakeOver";
 const CANNOT: &str = "CannotTakeOver";
+/// The seconds after which the condition of a pair that is well gets a new time, as with the node problem detector.
+const HEARTBEAT: u64 = 300;
 
-/// Calls `record` unless Kubernetes knows that this voter's spare can take over. Each login there starts kubectl.
+/// Calls `record` unless Kubernetes has lately been told that this voter's spare can take over.
 pub fn skip_while_well(
     paths: &Paths,
     picture: &PairStatus,
+    now: u64,
     record: impl FnOnce() -> Result<(), String>,
 ) -> Result<(), String> {
     let mark = paths.recorded_well();
@@ -25,7 +28,7 @@ pub fn skip_while_well(
         .as_ref()
         .ok()
         .filter(|_| picture.is_well());
-    let epoch = own.map(|own| own.epoch.to_string());
+    let epoch = own.map(|own| format!("{} {}", own.epoch, now / HEARTBEAT));
     if epoch.is_some() && std::fs::read_to_string(&mark).ok() == epoch {
         return Ok(());
     }
@@ -59,6 +62,17 @@ pub fn record(api: &dyn Api, picture: &PairStatus) -> Result<(), ApiError> {
             printable(&picture.outlook().1)
         ),
     );
+    let (cannot, reason) = match picture.lacks_an_answer() {
+        true => (None, "NoAnswer"),
+        false => (Some(!is_well), if is_well { CAN } else { CANNOT }),
+    };
+    // Both, so that no Node keeps what an earlier voter has said.
+    for node in [own].into_iter().chain(find(&picture.peer().name)) {
+        node.set_verdict(api, cannot, reason, &message)?;
+    }
+    if cannot.is_none() {
+        return Ok(());
+    }
     // A resync's percent are no news.
     let strip = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
     let is_news = match event::find_newest(api, &[CAN, CANNOT])? {
@@ -98,9 +112,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let paths = Paths::rooted(root.path().into());
         std::fs::create_dir_all(paths.run()).unwrap();
+        let now = std::cell::Cell::new(0);
         let asks = |picture, result: Result<(), String>| {
             let mut asked = false;
-            let _ = skip_while_well(&paths, &on("haone", picture), || {
+            let _ = skip_while_well(&paths, &on("haone", picture), now.get(), || {
                 asked = true;
                 result
             });
@@ -122,6 +137,38 @@ mod tests {
             turns.map(|picture| asks(picture, Ok(()))),
             [true, false, true, true, true, false, true]
         );
+        let at = |time| {
+            now.set(time);
+            asks(healthy(), Ok(()))
+        };
+        assert_eq!([0, HEARTBEAT - 1, HEARTBEAT].map(at), [true, false, true]);
+    }
+
+    #[test]
+    fn both_nodes_have_the_verdict_with_its_time_and_a_missing_answer_is_no_no() {
+        let mut api = ScriptedApi {
+            nodes: ["haone", "hatwo"].map(node).into(),
+            ..ScriptedApi::default()
+        };
+        api.nodes[1]["status"]["conditions"] =
+            json!([{"type": "TwoNodeHaCannotTakeOver", "status": "False"}]);
+        let mut unknown = on("haone", healthy());
+        crate::health::situations::silent(&mut unknown, "hatwo");
+        for (picture, status) in [
+            (on("haone", healthy()), "False"),
+            (on("haone", resyncing()), "True"),
+            (unknown, "Unknown"),
+        ] {
+            record(&api, &picture).unwrap();
+            let changes = api.changes.take();
+            let [one, two] = [0, 1].map(|at| &changes[at].1["status"]["conditions"][0]);
+            assert_eq!(
+                (&one["status"], &two["status"], changes.len() == 3),
+                (&json!(status), &json!(status), status == "True")
+            );
+            assert!(one["lastTransitionTime"].is_string() && two["lastHeartbeatTime"].is_string());
+            assert_eq!(two["lastTransitionTime"].is_null(), status == "False");
+        }
     }
 
     #[test]
@@ -134,7 +181,12 @@ mod tests {
             (8..).zip([healthy(), resyncing(), resyncing(), healthy(), healthy()])
         {
             record(&api, &on("haone", picture)).unwrap();
-            for (_, mut event) in api.changes.take() {
+            for (_, mut event) in api
+                .changes
+                .take()
+                .into_iter()
+                .filter(|(request, _)| request.contains("events"))
+            {
                 event["metadata"]["resourceVersion"] = json!(version.to_string());
                 api.events.insert(0, event);
             }

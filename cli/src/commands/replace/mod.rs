@@ -9,6 +9,7 @@ use std::time::Duration;
 use two_node_ha_config::VolumeKind;
 use two_node_ha_host::encryption::{Stage, read_stage};
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
+use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 use two_node_ha_host::snap::membership::{self, JoinSettings};
 use two_node_ha_planner::printable::printable;
 
@@ -272,6 +273,40 @@ impl Work<'_> {
         ))
     }
 
+    /// Those of the repository. Without them the pair has its spare all the same.
+    fn share_passwords(&self) -> Result<(), String> {
+        let (
+            Site {
+                paths,
+                config,
+                peer,
+                ..
+            },
+            mut files,
+        ) = (self.site, KeptFiles::default());
+        let Some(repository) = &config.backup.repository else {
+            return Ok(());
+        };
+        for file in [&repository.password_file]
+            .into_iter()
+            .chain(&repository.environment_file)
+        {
+            match files.add(paths, vec![file.clone()]) {
+                Ok(left_out) if left_out.is_empty() => outln!(
+                    "{} gets {}, unless it has that file",
+                    peer.name,
+                    file.display()
+                ),
+                _ => errln!(
+                    "warning: {} cannot be read as a text. Copy it to {} yourself",
+                    file.display(),
+                    peer.name
+                ),
+            }
+        }
+        self.nodes.ask(THERE, &Task::WriteMissing(files)).map(drop)
+    }
+
     fn take(&self, step: Step) -> Result<(), String> {
         let Self { site, nodes, .. } = self;
         let there = |task| nodes.ask(THERE, &task).map(drop);
@@ -298,6 +333,7 @@ impl Work<'_> {
                 if site.config.witness.is_some() {
                     nodes.share_certificate(HERE)?;
                 }
+                self.share_passwords()?;
                 there(Task::Files)
             }
             Step::Volume { overwrite } => nodes.make_empty_copy(THERE, overwrite),

@@ -83,7 +83,8 @@ fn find_absent_nodes(pair: &PairStatus, status: &Status) -> Vec<Condition> {
                 .raise("it is not in the cluster")
                 .with_remedy(format!(
                     "if it is up: systemctl start corosync pacemaker, on {away}. Both need the same \
-                     /etc/corosync/authkey, and UDP port {} open",
+                     /etc/corosync/authkey, and UDP port {} open. If it is gone for good, set a new machine up as {away}, \
+                     and type on the voter: `two-node-ha replace {away}`",
                     config.corosync.port
                 ))
                 .on(away),
@@ -115,7 +116,7 @@ fn find_failures(config: &Config, status: &Status) -> Vec<Condition> {
         .map(|failure| {
             Kind::warning("operation-failed", "This node could not become the voter")
                 .raise(failure.describe())
-                .with_remedy("crm_resource --cleanup, once the cause is gone (`crm_mon -1rf`)")
+                .with_remedy("`two-node-ha clear`, once the cause is gone: see `journalctl -u two-node-ha-k8s-failover -u pacemaker` on that node. For a resource of your own: `crm_resource --cleanup`")
                 .on(&failure.node)
         })
         .collect()

@@ -159,9 +159,13 @@ fn check_failures(pair: &PairStatus, node: &Node) -> Option<Condition> {
     let resource = [&ids.drbd_resource, &ids.fs_resource, &ids.failover_resource]
         .into_iter()
         .find(|id| member.online && member.failed_too_often.contains(id))?;
-    Some(FAILED_TOO_OFTEN
-        .raise(format!("{resource} has failed too often: Pacemaker has stopped trying it"))
-        .with_remedy(format!("`crm_mon -1rf` has the cause; once that is gone, `crm_resource --cleanup -r {resource}`")))
+    Some(
+        FAILED_TOO_OFTEN
+            .raise(format!(
+                "{resource} has failed too often: Pacemaker has stopped trying it"
+            ))
+            .with_remedy("`crm_mon -1rf` has the cause; once that is gone, `two-node-ha clear`"),
+    )
 }
 
 fn compare_etcd(pair: &PairStatus) -> Vec<Condition> {

@@ -109,9 +109,15 @@ fn why(
     ended: &Result<Ended, String>,
     state: &Result<State, String>,
 ) -> String {
-    let see = format!("see `journalctl -u {FAILOVER_UNIT}`");
+    // Pacemaker keeps so many bytes of a reason, and half a command would mislead.
+    const KEPT: usize = 127;
+    let refer = |reason: String| {
+        Some(format!("{reason}; see `journalctl -u {FAILOVER_UNIT}`"))
+            .filter(|whole| whole.len() <= KEPT)
+            .unwrap_or(reason)
+    };
     match (ended, state) {
-        (Err(error), _) | (_, Err(error)) => format!("{action}: {error}; {see}"),
+        (Err(error), _) | (_, Err(error)) => refer(format!("{action}: {error}")),
         (_, Ok(State::NotThere)) => format!(
             "{action}: there is no {FAILOVER_UNIT} on this node; see `two-node-ha check`, then \
              `systemctl daemon-reload`"
@@ -127,7 +133,7 @@ fn why(
             } else {
                 format!("{status}; ")
             };
-            format!("{status}the role's unit is {state}{job}; {see}")
+            refer(format!("{status}the role's unit is {state}{job}"))
         }
     }
 }
@@ -220,7 +226,16 @@ mod tests {
             ),
             "{reason}"
         );
-        assert!(reason.contains("journalctl -u two-node-ha-k8s-failover.service"));
+        assert!(
+            !reason.contains("journalctl"),
+            "Pacemaker would cut the command: {reason}"
+        );
+        assert!(
+            start(&Told::new(&[State::Failed]))
+                .reason
+                .unwrap()
+                .ends_with("journalctl -u two-node-ha-k8s-failover.service`")
+        );
     }
 
     #[test]

@@ -9,6 +9,7 @@ const PRINTED: &str = "cli/src/commands/metrics/golden.prom";
 const ALERTS: &str = "packaging/prometheus/two-node-ha.rules.yml";
 const TESTS: &str = "packaging/prometheus/two-node-ha.rules.test.yml";
 const DASHBOARD: &str = "packaging/grafana/two-node-ha.json";
+const FLEET: &str = "packaging/grafana/two-node-ha-fleet.json";
 const PAGE: &str = "man/two-node-ha.8";
 
 /// The names of metrics in a text.
@@ -31,7 +32,7 @@ fn alerts_their_tests_and_the_dashboard_ask_only_for_metrics_that_are_printed() 
     let printed = read(PRINTED);
     let printed = names(&printed);
     assert!(printed.len() > 20, "{printed:?}");
-    for file in [ALERTS, TESTS, DASHBOARD] {
+    for file in [ALERTS, TESTS, DASHBOARD, FLEET] {
         let text = read(file);
         let asked = names(&text);
         assert!(!asked.is_empty(), "{file} asks for nothing");
@@ -59,8 +60,12 @@ fn every_alert_has_a_test_in_which_it_fires_and_says_what_to_type() {
 }
 
 #[test]
-fn the_dashboard_is_one_that_grafana_can_import() {
-    let dashboard: serde_json::Value = serde_json::from_str(&read(DASHBOARD)).unwrap();
+fn the_dashboards_are_such_that_grafana_can_import() {
+    [DASHBOARD, FLEET].into_iter().for_each(check_dashboard);
+}
+
+fn check_dashboard(file: &str) {
+    let dashboard: serde_json::Value = serde_json::from_str(&read(file)).unwrap();
     assert!(dashboard["schemaVersion"].is_u64() && dashboard["title"].is_string());
     let panels = dashboard["panels"].as_array().unwrap();
     let ids: BTreeSet<u64> = panels.iter().filter_map(|p| p["id"].as_u64()).collect();

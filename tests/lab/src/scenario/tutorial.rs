@@ -2,9 +2,9 @@
 
 use super::clients::Clients;
 use super::{SETTLE, Scenario, Stage, switch_on, whole_again};
-use crate::application::api::until;
+use crate::application::api::{Api, each, until};
 use crate::client::Lab;
-use crate::cluster::Node;
+use crate::cluster::{NODES, Node};
 use crate::{application, tutorial};
 use anyhow::{Result, ensure};
 
@@ -21,10 +21,12 @@ fn run(stage: &mut Stage) -> Result<()> {
     }
     let clients = Clients::start(stage)?;
     [6, 7].into_iter().try_for_each(|step| follow(lab, step))?;
+    wait_for_verdict(lab, Node::One, "False")?;
     let before = lab.status()?;
     lab.cut(Node::One)?;
     clients.wait_for(Node::Two)?;
     follow(lab, 8)?;
+    wait_for_verdict(lab, Node::Two, "True")?;
     switch_on(lab, Node::One)?;
     whole_again(lab, Node::Two, &before, usize::from(!lab.snap().witness))?;
     follow(lab, 9)?;
@@ -47,6 +49,21 @@ fn follow(lab: &Lab, step: u32) -> Result<()> {
             Ok(output)
         })?;
         eprint!("{}# {}{output}", block.node, block.script);
+        Ok(())
+    })
+}
+
+/// Waits until both Nodes have this status in the condition that says that the spare cannot take over.
+fn wait_for_verdict(lab: &Lab, voter: Node, status: &str) -> Result<()> {
+    until("the Nodes' condition", || {
+        // As its timer would within a minute.
+        lab.sh(voter, "two-node-ha notify", SETTLE)?;
+        for node in NODES {
+            let object = Api::of(lab, voter)?.node(node)?;
+            let own = each(&object["status"]["conditions"])
+                .find(|one| one["type"] == "TwoNodeHaCannotTakeOver");
+            ensure!(own.is_some_and(|own| own["status"] == status), "{own:?}");
+        }
         Ok(())
     })
 }

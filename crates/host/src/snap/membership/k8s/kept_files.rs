@@ -39,7 +39,7 @@ impl KeptFiles {
     }
 
     /// Takes these files, and returns those that are no text, or for which there is no room.
-    pub(super) fn add(&mut self, paths: &Paths, all: Vec<PathBuf>) -> Result<Vec<PathBuf>, Error> {
+    pub fn add(&mut self, paths: &Paths, all: Vec<PathBuf>) -> Result<Vec<PathBuf>, Error> {
         let mut room = LIMIT - self.0.values().map(|text| text.len() as u64).sum::<u64>();
         let mut left_out = Vec::new();
         for file in all {
@@ -59,7 +59,7 @@ impl KeptFiles {
     }
 
     /// Before a join, so that the services start with them. A file that is there stays as it is.
-    pub(super) fn write_missing(&self, paths: &Paths) -> Result<(), Error> {
+    pub fn write_missing(&self, paths: &Paths) -> Result<(), Error> {
         self.iter()
             .filter(|(file, _)| !paths.at(file).exists())
             .try_for_each(|(file, text)| write(paths, file, text))
