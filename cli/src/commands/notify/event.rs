@@ -153,7 +153,9 @@ mod tests {
         api.nodes[1]["status"]["conditions"] =
             json!([{"type": "TwoNodeHaCannotTakeOver", "status": "False"}]);
         let mut unknown = on("haone", healthy());
-        crate::health::situations::silent(&mut unknown, "hatwo");
+        unknown.cluster = Err(crate::health::silence::NoCluster::Silent(
+            "no answer".into(),
+        ));
         for (picture, status) in [
             (on("haone", healthy()), "False"),
             (on("haone", resyncing()), "True"),

@@ -78,7 +78,7 @@ pub fn choose(
 pub fn require_fit(weight: &Weight, limits: &Limits, config: &Config) -> Result<(), String> {
     check_requests(weight, limits, config)?;
     fits_in_place(weight, limits, config).then_some(()).ok_or_else(|| {
-        format!("the datastore lacks room for about {} more. See two-node-ha-runbook(7), \"The volume has little room\"", rounded_size(weight.stored))
+        format!("the datastore lacks room for about {} more; see two-node-ha-runbook(7), \"The volume has little room\"", rounded_size(weight.stored))
     })
 }
 

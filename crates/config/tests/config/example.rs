@@ -169,6 +169,8 @@ fn uncommenting_every_default_changes_nothing() {
     // `init` looks for the distribution and the datastore only if the file names none.
     plain.k8s.distribution_given = true;
     plain.k8s.datastore_given = true;
+    // Only a schedule that is given pushes out the backups from before it.
+    plain.backup.is_implied = false;
     assert_eq!(config(&full), plain);
 }
 

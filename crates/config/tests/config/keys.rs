@@ -210,6 +210,8 @@ fn every_field_of_the_schema_has_a_key_and_the_reverse() {
                 .replace("volume.backing.symlink", "volume.loop_symlink")
                 .replace("volume.backing.size", "volume.size")
                 .replace("volume.backing.direct_io", "volume.direct_io")
+                .replace("backup.is_implied", "backup.schedule")
+                .replace("backup.spared_before", "backup.schedule")
                 .replace("backup.repository.", "backup.")
                 .replace("backup.location", "backup.repository")
                 .replace("storage.volume.", "storage.")
