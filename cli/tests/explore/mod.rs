@@ -416,7 +416,7 @@ fn each_command_is_explored_unless_there_is_a_reason() {
         "check render doctor status plan timeline backup compact metrics notify peer completions";
     let for_units = "loop agent failover init-node gate forwarder witness shutdown";
     // These act through the agent, or on raft's files. The planner's explorations and the tests with power cuts have them.
-    let tested_elsewhere = "split-brain verify raft claims";
+    let tested_elsewhere = "split-brain verify raft claims snapshots";
     let others = [leave_the_pair_alone, for_units, tested_elsewhere].join(" ");
     let explored = LINES.iter().filter_map(|(line, _)| line.split(' ').next());
     let known: Vec<_> = explored.chain(others.split(' ')).collect();
