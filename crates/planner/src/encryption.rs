@@ -180,6 +180,10 @@ impl Side {
                 || theirs.stage >= forced_by
         };
         if self.stage == Stage::Clear {
+            // No connection exists that `Accepting` would spare, and there the kernel would answer the peer's ESP in clear text.
+            if theirs.stage == Stage::Required {
+                return Some(Effect::Enter(Stage::Sending));
+            }
             return may_rise(Stage::Sending).then_some(Effect::Enter(Stage::Accepting));
         }
         let is_new = |key: &&Key| !self.receives.contains(&key.spi);

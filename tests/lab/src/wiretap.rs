@@ -7,12 +7,14 @@ use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io::Read as _;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// Of the lab's two volumes.
 const DRBD_PORTS: [u16; 2] = [7788, 7789];
 /// Holds a whole resync, so that no packet is missed while the nodes have the processors.
 const BUFFER: usize = 1 << 29;
+/// So many clear packets are printed, since the nodes' journals do not tell who has sent one.
+const SHOWN: u64 = 8;
 
 /// Packets, each as often as it passes a port of the switch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -65,7 +67,12 @@ impl Wiretap {
             while let Some(heard) = heard.upgrade() {
                 let length = socket.read(&mut frame).unwrap_or(0);
                 let mut heard = heard.lock().unwrap_or_else(PoisonError::into_inner);
+                let before = heard.in_clear_text;
                 heard.add(&frame[..length], password.as_bytes());
+                if (before + 1..=SHOWN).contains(&heard.in_clear_text) {
+                    let (now, start) = (SystemTime::now(), &frame[..length.min(80)]);
+                    eprintln!("{now:?}: a clear frame of {length} bytes begins with {start:02x?}");
+                }
             }
         });
         Ok(tap)

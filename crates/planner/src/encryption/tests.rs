@@ -207,6 +207,18 @@ fn a_new_machine_follows_a_peer_that_takes_no_clear_text() {
 }
 
 #[test]
+fn a_new_machine_stops_sending_clear_text_before_it_has_a_key() {
+    let offer = side(0, Stage::Required, true).make_offer(None);
+    for is_wanted in [true, false] {
+        let first = side(1, Stage::Clear, is_wanted).decide(&offer);
+        assert!(
+            matches!(first, Some(Effect::Enter(Stage::Sending))),
+            "{first:?}"
+        );
+    }
+}
+
+#[test]
 fn a_key_is_not_printed() {
     let key = Key {
         spi: 0x1000,
