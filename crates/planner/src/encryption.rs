@@ -180,7 +180,7 @@ impl Side {
                 || theirs.stage >= forced_by
         };
         if self.stage == Stage::Clear {
-            // No connection exists that `Accepting` would spare, and there the kernel would answer the peer's ESP in clear text.
+            // The peer takes no clear text, so no connection can break. In `Accepting`, this node would answer ESP in clear text.
             if theirs.stage == Stage::Required {
                 return Some(Effect::Enter(Stage::Sending));
             }

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 const DRBD_PORTS: [u16; 2] = [7788, 7789];
 /// Holds a whole resync, so that no packet is missed while the nodes have the processors.
 const BUFFER: usize = 1 << 29;
-/// So many clear packets are printed, since the nodes' journals do not tell who has sent one.
+/// How many clear frames are printed. The nodes' journals do not tell who has sent one.
 const SHOWN: u64 = 8;
 
 /// Packets, each as often as it passes a port of the switch.
