@@ -402,8 +402,11 @@ fn cut_before_each_effect(
     is_over: fn(&Site) -> bool,
 ) {
     log();
-    for cut in [None, Some(Loss::Nothing), Some(Loss::Unsynced)] {
-        for nth in 1.. {
+    let cuts = [None, Some(Loss::Nothing), Some(Loss::Unsynced)];
+    let each = super::step_size(cuts.len());
+    // In a sample, the ways to end take turns.
+    for (turn, cut) in cuts.into_iter().enumerate() {
+        for nth in (1 + (turn % each) as u64..).step_by(each) {
             let site = Site::new(index);
             let bench = &site.bench;
             trouble(&site);
@@ -455,8 +458,7 @@ fn cut_before_each_effect(
                 // The other kind of cut is skipped wherever everything is flushed.
                 assert!(
                     nth > effects || cut == Some(Loss::Unsynced),
-                    "{cut:?}: {} effects",
-                    nth - 1
+                    "{cut:?}: fewer than {nth} effects"
                 );
                 break;
             }

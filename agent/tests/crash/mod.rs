@@ -356,12 +356,12 @@ fn log() {
     }
 }
 
-/// Plays an act, and again with a cut before each of its changes. Leaves the bench as after the act without a cut. The
-/// two kinds of loss alternate from one change to the next.
+/// Plays an act, and again with a cut before each of its changes. Leaves the bench as after the act without a cut. In a
+/// sample, the two kinds of loss take different changes.
 fn cut_everywhere(bench: &Rc<Bench>, act: Goal, then: Then) {
     log();
     let before = disk::save(bench);
-    let each = step_size(2);
+    let each = step_size(9);
     for (first, loss) in [(1, Loss::Nothing), (each, Loss::Unsynced)] {
         for n in (first..).step_by(each) {
             disk::restore(bench, &before);

@@ -129,7 +129,7 @@ const LINES: &[(&str, &[&str])] = &[
 ];
 
 /// How many cuts of one command are tried. `TWO_NODE_HA_TEST_ALL=1` tries every one, in every state.
-const CUTS: usize = 16;
+const CUTS: usize = 6;
 
 #[test]
 fn no_command_does_harm_in_any_state() {

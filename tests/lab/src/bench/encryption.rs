@@ -4,7 +4,7 @@ use super::clients::{self, Fault};
 use super::takeover::{bring_back, machine};
 use crate::application::{self, Store};
 use crate::client::Lab;
-use crate::cluster::Node;
+use crate::cluster::{NODES, Node};
 use crate::places::Places;
 use crate::scenario::cannot_take_over::wait_for_status;
 use crate::scenario::{COMMAND, Length, SETTLE, Stage, copies_are_trusted};
@@ -72,6 +72,10 @@ fn measure(stage: &mut Stage) -> Result<[f64; FIGURES.len()]> {
     let voter = copies_are_trusted(lab)?;
     application::lead(lab, voter)?;
     wait_for_status(lab, voter, 0, "can take over")?;
+    // The lab's link would pass clear text in larger frames than a wire does, and ESP in a wire's.
+    for node in NODES {
+        lab.sh(node, "ip link set vec0 gso_max_segs 1", COMMAND)?;
+    }
     let commits = [count_commits(lab, voter, 1)?, count_commits(lab, voter, 8)?];
     let began = Instant::now();
     lab.sh(
