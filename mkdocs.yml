@@ -31,6 +31,8 @@ nav:
       - docs/guides/backup.md
       - docs/guides/encryption.md
       - docs/guides/monitoring.md
+      - docs/guides/ansible.md
+      - docs/guides/offline.md
       - docs/from-the-guide.md
   - Reference:
       - docs/man/two-node-ha.8.md

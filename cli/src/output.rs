@@ -10,6 +10,7 @@
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, IsTerminal, Read, Write};
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -23,6 +24,9 @@ static LOST: Mutex<Option<io::Error>> = Mutex::new(None);
 
 /// When something was last printed.
 static PRINTED: Mutex<Option<Instant>> = Mutex::new(None);
+
+/// Whether standard output is kept for a document in JSON.
+static IS_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// As `print!`.
 macro_rules! out {
@@ -48,6 +52,10 @@ macro_rules! errln {
 
 /// Prints to standard output. Returns whether the output is still being read.
 pub fn out(words: fmt::Arguments<'_>) -> bool {
+    if IS_RESERVED.load(Ordering::Relaxed) {
+        err(words);
+        return true;
+    }
     let mut out = io::stdout().lock();
     let written = say(&mut out, words).and_then(|()| out.flush());
     let Err(error) = written else { return true };
@@ -57,6 +65,14 @@ pub fn out(words: fmt::Arguments<'_>) -> bool {
         lost.get_or_insert(error);
     }
     false
+}
+
+/// Has all that `work` prints go to standard error.
+pub fn divert_to_stderr<T>(work: impl FnOnce() -> T) -> T {
+    IS_RESERVED.store(true, Ordering::Relaxed);
+    let result = work();
+    IS_RESERVED.store(false, Ordering::Relaxed);
+    result
 }
 
 /// Prints to standard error. A failure cannot be reported anywhere.

@@ -1,6 +1,8 @@
 //! Carries out the peer's orders. None of them concerns the machine, so none waits for the loop.
 
-use two_node_ha_command::Runner;
+use std::time::Duration;
+
+use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_copies::lead;
 use two_node_ha_host::containerd::{self, Containerd};
 use two_node_ha_host::encryption::{Answer, Encryption, Request, pair};
@@ -16,6 +18,9 @@ use crate::keepers::Name;
 use crate::keepers::lead::holding;
 use crate::keepers::read_clock;
 use crate::view::Source;
+
+/// A task of `apply` may write a whole backing file.
+const TASK: Duration = Duration::from_secs(24 * 3600);
 
 impl Shared {
     /// An error is the reason of the refusal.
@@ -111,6 +116,12 @@ impl Shared {
             Order::Encryption(request) => {
                 let answer = self.answer_on_encryption(&request, runner)?;
                 return Ok(Response::Encryption { answer });
+            }
+            Order::Apply { task } => {
+                let call = Call::new("/proc/self/exe", TASK).args(["init-node", "--for-peer"]);
+                let output = succeed(runner, &call.input(task))?;
+                let answer = String::from_utf8_lossy(output.stdout.trim_ascii()).into();
+                return Ok(Response::Applied { answer });
             }
             Order::NoteHalt { ticket, boot } => {
                 self.workloads.set_ended_boot(boot);

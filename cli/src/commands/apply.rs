@@ -2,12 +2,14 @@
 
 mod encryption;
 mod growth;
+mod reload;
 mod relocation;
 pub(super) mod storage;
 mod witness;
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use two_node_ha_config::{Config, Host, PATH, decode, parse};
@@ -23,15 +25,15 @@ use super::confirmed;
 use crate::commands::r#move as planned;
 use crate::config_file::{Selection, choose_for_change};
 use crate::failure::Failure;
-use crate::pair;
 use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
 use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder, swap};
 use crate::site::Site;
-use crate::tasks::Overwrite;
 use crate::tasks::relocation::accept_disks;
+use crate::tasks::{Nodes, Overwrite, Reader};
+use crate::{output, pair};
 use encryption::Switch;
 pub(super) use growth::Outcome;
 
@@ -42,13 +44,15 @@ pub(super) use growth::Outcome;
 /// the new configuration. Changes that would interrupt the datastore are skipped and
 /// reported, unless --interrupt is given.
 ///
+/// Once both nodes have applied the same files, Corosync and DRBD read them, on both nodes.
+///
 /// A replication in clear text gets encrypted, on both nodes at once, if a probe passes each link.
 ///
 /// A witness is added, changed or removed on both nodes at once, with a login by ssh on the other node and on the witness.
 ///
-/// The volume grows to a larger volume.size, or to backing devices that were extended, also on both nodes at once.
+/// The storage for applications is added with the same login on the other node.
 ///
-/// So does the storage for applications, which is also added that way.
+/// The volume and the storage grow to a larger size, or to backing devices that were extended, on both nodes at once and without a login.
 ///
 /// Either moves to another backing file or device, one node after the other. That takes one move of the voter.
 ///
@@ -69,6 +73,9 @@ pub struct Args {
     /// Overwrite the backing device or file of a new storage, or of a volume that moves, even if it holds data
     #[arg(long, value_name = "NODE:PATH")]
     overwrite: Vec<Overwrite>,
+    /// Print as JSON whether anything has changed, or would with --dry-run; all else goes to standard error
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     selection: Selection,
 }
@@ -81,7 +88,14 @@ const JOIN: Duration = Duration::from_secs(90);
 /// Returns whether nothing is left to do.
 pub fn run(args: &Args) -> Result<bool, Failure> {
     let (this, bytes) = configured(args)?;
-    go(args, &this, &bytes)
+    if !args.json {
+        return go(args, &this, &bytes);
+    }
+    let is_all = output::divert_to_stderr(|| go(args, &this, &bytes))?;
+    let changed = args.options.has_changes.get();
+    let result = serde_json::json!({"format": 1, "changed": changed, "pending": !is_all});
+    out!("{}", output::json(&result)?);
+    Ok(is_all)
 }
 
 /// This node, and the bytes of its configuration.
@@ -138,15 +152,16 @@ pub(super) fn go(args: &Args, this: &ThisNode, bytes: &[u8]) -> Result<bool, Fai
             return Ok(grow()? != Outcome::Left && is_changed);
         }
     }
-    change_this_node(args, site, bytes, grow()?)
+    change_this_node(args, this, bytes, grow()?)
 }
 
 fn change_this_node(
     args: &Args,
-    site: &Site,
+    this: &ThisNode,
     bytes: &[u8],
     growth: Outcome,
 ) -> Result<bool, Failure> {
+    let site = &this.site;
     let _lock = (!args.options.dry_run)
         .then(|| pair::lock(&site.paths))
         .transpose()?;
@@ -164,12 +179,28 @@ fn change_this_node(
         errln!("warning: {lacking}");
     }
     let is_all = growth != Outcome::Left && work.left.is_empty() && work.encryption.is_ok();
+    let find_reload = || match work.joined && !Reader::list_unread(&site.paths).is_empty() {
+        true => Nodes::with_agents(site, &this.toml, reload::Plan::find).map(Some),
+        false => Ok(None),
+    };
+    let reload = |plan: Option<reload::Plan>| {
+        plan.map_or(Ok(true), |plan| {
+            Nodes::with_agents(site, &this.toml, |nodes| plan.carry_out(nodes))
+        })
+    };
     if work.is_nothing() {
-        if is_all && growth == Outcome::NotDue {
-            outln!("nothing to do: this node matches {PATH}");
+        match find_reload()? {
+            Some(reload::Plan::Due { readers, .. }) => out!("{}", reload::describe(&readers)),
+            plan => {
+                let is_all = reload(plan)? && is_all;
+                if is_all && growth == Outcome::NotDue {
+                    outln!("nothing to do: this node matches {PATH}");
+                }
+                return Ok(is_all);
+            }
         }
-        return Ok(is_all);
     }
+    args.options.has_changes.set(true);
     if args.options.dry_run {
         return Ok(false);
     }
@@ -178,7 +209,7 @@ fn change_this_node(
         accept_disks(&site.paths, &site.config, bytes)?;
     }
     work.carry_out(site)?;
-    Ok(is_all)
+    Ok(reload(find_reload()?)? && is_all)
 }
 
 /// Refuses a configuration in which a node no longer has the address under which it is a member of Kubernetes.
@@ -314,6 +345,19 @@ impl Work {
         }
     }
 
+    /// Whether the cluster has been formed with a file in this state.
+    fn was_in_use(&self, state: &State) -> bool {
+        self.joined || matches!(state, State::Differs(there) if file::is_ours(there.as_bytes()))
+    }
+
+    /// The programs that may run with a file whose text changes.
+    fn list_readers(&self) -> BTreeSet<Reader> {
+        (self.files.iter())
+            .filter(|(_, state)| self.was_in_use(state) && !matches!(state, State::Mode(_)))
+            .filter_map(|(file, _)| file.reader)
+            .collect()
+    }
+
     fn is_nothing(&self) -> bool {
         self.files.is_empty()
             && !self.agent
@@ -337,6 +381,7 @@ impl Work {
                 State::Differs(there) => write!(text, "{}", wanted.difference(there)),
             };
         }
+        text += &reload::describe(&self.list_readers());
         if self.agent {
             text += "two-node-ha-k8s.service: the agent does not run with this configuration\n";
         }
@@ -386,6 +431,9 @@ impl Work {
             runner,
             ..
         } = site;
+        for reader in self.list_readers() {
+            reader.mark_unread(paths)?;
+        }
         for (wanted, _) in &self.files {
             let kept = wanted.write(paths)?;
             let kept = kept.map_or(String::new(), |kept| {
@@ -433,16 +481,14 @@ impl Work {
             }
             Some(Load::First) => first(&self.xml, site)?,
         }
-        let effect = |file: &Wanted| match &file.first {
-            Some(first) if !self.joined => first.clone(),
-            _ => file.effect.clone(),
-        };
-        let effects: Vec<_> = self.files.iter().map(|(file, _)| effect(file)).collect();
-        if !effects.is_empty() {
-            outln!("for the new files to take effect:");
-        }
-        for effect in effects {
-            outln!("    {effect}");
+        for (file, state) in &self.files {
+            if file.path == Path::new(file::MULTIPATH) {
+                if let Err(why) = systemctl(&["try-reload-or-restart", "multipathd.service"]) {
+                    errln!("warning: {why}. Type `multipathd reconfigure`");
+                }
+            } else if let Some(first) = file.first.as_ref().filter(|_| !self.was_in_use(state)) {
+                outln!("for {} to take effect:\n    {first}", file.path.display());
+            }
         }
         Ok(())
     }

@@ -29,6 +29,7 @@ pub mod render;
 pub mod replace;
 pub mod restore;
 pub mod rotate;
+mod snap_file;
 pub mod snapshots;
 pub mod split_brain;
 pub mod status;

@@ -1,5 +1,7 @@
 //! The options, the plan and the configuration of a command that works on both nodes.
 
+use std::cell::Cell;
+
 use two_node_ha_config::{ACCEPTED, PATH};
 use two_node_ha_node::Paths;
 
@@ -22,6 +24,9 @@ pub struct Options {
     /// Do not ask
     #[arg(long)]
     pub yes: bool,
+    /// Whether a change was approved, or was shown by a dry run.
+    #[arg(skip)]
+    pub has_changes: Cell<bool>,
 }
 
 impl Options {
@@ -33,6 +38,7 @@ impl Options {
         if !self.dry_run {
             confirmed(self.yes, "Do this?", "nothing was done")?;
         }
+        self.has_changes.set(true);
         Ok(!self.dry_run)
     }
 }

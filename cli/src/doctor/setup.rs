@@ -9,6 +9,7 @@ use two_node_ha_config::{Backing, FenceDevice, FencingMode, PulledPlug};
 use super::{Finding, Node};
 use crate::setup::device::{Answer, ask};
 use crate::setup::file::{self, State};
+use crate::tasks::Reader;
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all = vec![configuration(node), programs(node), files(node), key(node)];
@@ -69,7 +70,14 @@ fn files(node: &Node<'_>) -> Finding {
         .map(|(path, _)| path.display().to_string())
         .collect();
     if wrong.is_empty() {
-        Finding::good(CHECK, "they match the configuration")
+        match Reader::list_unread(node.paths).first() {
+            None => Finding::good(CHECK, "they match the configuration"),
+            Some(reader) => Finding::bad(
+                CHECK,
+                format!("{reader} has not read its new file"),
+                "two-node-ha apply, on both nodes",
+            ),
+        }
     } else {
         let found = format!("do not match the configuration: {}", wrong.join(", "));
         Finding::bad(CHECK, found, "two-node-ha apply --dry-run")

@@ -112,6 +112,12 @@ pub const COMMANDS: &[Internal] = &[
         instead: "To add or change a witness: [witness] in the configuration, and `two-node-ha apply`. To see how it votes: `two-node-ha status`",
     },
     Internal {
+        words: "init-node --for-peer",
+        place: Units(&["two-node-ha-k8s.service"]),
+        job: "is how the agent does its part of an `apply` on the other node",
+        instead: "To apply the configuration: `two-node-ha apply`",
+    },
+    Internal {
         words: "init-node",
         place: Pipe,
         job: "takes the tasks of a command for both nodes, on its standard input",

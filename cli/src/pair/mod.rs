@@ -13,11 +13,14 @@ mod transport;
 pub mod worker;
 mod worker_client;
 
+use std::io::{self, Read};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use two_node_ha_command::Call;
 use two_node_ha_config::PATH;
 use two_node_ha_node::Paths;
+use two_node_ha_planner::printable::excerpt;
 
 pub use locking::{lock, lock_and_ask_peer};
 use login::Ssh;
@@ -157,6 +160,29 @@ impl Pair<'_> {
         Ok(login
             .ok_or("there is no login on the other node")?
             .call(words, JOB))
+    }
+
+    /// Writes a file on the other host, which may be a new machine. Not for secrets: the file gets the usual mode.
+    pub fn send_file(&self, content: &mut impl Read, path: &str) -> io::Result<()> {
+        let _waiting = waiting_for(format!("the copy to {}", self.site.peer.name));
+        let login = self.there.as_ref().and_then(|there| there.login.as_ref());
+        let login = login.ok_or_else(|| io::Error::other("there is no login on the other node"))?;
+        let call = login.call(&["sh", "-c", "cat >\"$0\"", path], Duration::MAX);
+        let mut child = Command::new(call.program)
+            .args(call.args)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        // sudo may read a password first.
+        let first = call.input.map(|input| input.0).unwrap_or_default();
+        let sent = (child.stdin.take()).map(|mut to| io::copy(&mut first.chain(content), &mut to));
+        let output = child.wait_with_output()?;
+        if !output.status.success() {
+            let said = excerpt(&output.stderr);
+            return Err(io::Error::other(format!("{}: {said}", output.status)));
+        }
+        sent.transpose().map(drop)
     }
 
     /// This node first.

@@ -12,6 +12,10 @@ use two_node_ha_node::Paths;
 use two_node_ha_render::{corosync, multipath, witness};
 
 use super::rendered::{self, secret};
+use crate::tasks::Reader;
+
+/// The file for multipathd.
+pub const MULTIPATH: &str = "/etc/multipath/conf.d/two-node-ha.conf";
 
 /// A file that this project writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,9 +24,9 @@ pub struct Wanted {
     pub path: PathBuf,
     pub mode: u32,
     pub text: String,
-    /// The command that makes a change take effect.
-    pub effect: String,
-    /// The command to use instead while the cluster is not formed yet, if it differs.
+    /// The program that reads it on both nodes together.
+    pub reader: Option<Reader>,
+    /// The command that makes the file take effect while the cluster is not formed yet.
     pub first: Option<String>,
 }
 
@@ -55,11 +59,7 @@ pub fn resource(config: &Config, secret: Option<&str>) -> Wanted {
             None => 0o644,
         },
         text: rendered::drbd(config, None, secret),
-        // Both nodes need the file first: a node that requires a secret rejects a peer that does not have it yet.
-        effect: format!(
-            "drbdadm adjust {resource}    # once both nodes have the same file; `drbdadm -d adjust {resource}` \
-             previews what it does"
-        ),
+        reader: Some(Reader::Drbd),
         first: Some(format!(
             "drbdadm create-md {resource}    # once, on a new volume"
         )),
@@ -80,7 +80,7 @@ pub fn corosync(config: &Config) -> Wanted {
         path: "/etc/corosync/corosync.conf".into(),
         mode: 0o644,
         text: corosync::render(config),
-        effect: "corosync-cfgtool -R    # on one node, once both have the same file, and `two-node-ha status` exits with 0".into(),
+        reader: Some(Reader::Corosync),
         first: Some("systemctl restart corosync pacemaker    # once both have the same key".into()),
     }
 }
@@ -95,7 +95,7 @@ pub fn of_witness(config: &Config) -> Vec<Wanted> {
         path: path.into(),
         mode: 0o644,
         text,
-        effect: "two-node-ha apply".into(),
+        reader: None,
         first: None,
     };
     witness::PATHS.into_iter().zip(texts).map(wanted).collect()
@@ -112,10 +112,10 @@ pub fn wanted_with(config: &Config, paths: &Paths, secret: Option<&str>) -> Vec<
         .any(installed)
     {
         files.push(Wanted {
-            path: "/etc/multipath/conf.d/two-node-ha.conf".into(),
+            path: MULTIPATH.into(),
             mode: 0o644,
             text: multipath::render(),
-            effect: "multipathd reconfigure".into(),
+            reader: None,
             first: None,
         });
     }

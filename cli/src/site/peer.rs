@@ -140,6 +140,18 @@ impl PeerAgent {
         }
     }
 
+    /// Has the agent carry out a task of `apply`, and returns the answer.
+    pub fn give_task(&self, task: String, within: Duration) -> Result<String, NoAnswer> {
+        let request = Request::Order {
+            version: VERSION,
+            order: Order::Apply { task },
+        };
+        match self.ask(&request, within)? {
+            Response::Applied { answer } => Ok(answer),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     fn ask(&self, request: &Request, within: Duration) -> Result<Response, NoAnswer> {
         let _waiting = waiting_for(format!("the agent on {}", self.name));
         let answer = match self.may_share {

@@ -67,7 +67,7 @@ impl Node<'_> {
     }
 
     /// A reload leaves a last node one vote.
-    fn require_safe_reload(&self) -> Result<(), String> {
+    pub(super) fn require_safe_reload(&self) -> Result<(), String> {
         if !quorum::has_witness(self.paths)
             || quorum::read_votes(self.runner, quorum::COMMAND)?.survives_reload()
         {
@@ -86,6 +86,8 @@ impl Node<'_> {
         let restart = |unit| {
             Ok(systemctl::run(self.runner, ["restart", unit], RESTART_OF_THE_AGENT).map(drop)?)
         };
+        // Once the agent has accepted the configuration, nothing shows that the units are of an older one.
+        systemctl::run(self.runner, ["daemon-reload"], JOB)?;
         if forwarder::is_outdated(self.runner, self.paths, self.config) {
             restart(FORWARDER_UNIT)?;
         }

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod backing_device;
+mod by_agents;
 pub mod configuration;
 mod encryption;
 mod growth;
@@ -15,6 +16,7 @@ mod nodes;
 mod overwrite;
 mod protocol;
 mod readdressing;
+mod reload;
 pub mod relocation;
 mod source_address;
 mod state;
@@ -22,12 +24,14 @@ mod storage;
 mod volume;
 
 pub use backing_device::{BackingDevice, Candidate, Content, Demands, find_obstacle};
+pub use by_agents::answer_peer;
 pub use growth::{Growth, Measured, Replica};
 pub use node::answer;
 pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};
 pub use overwrite::Overwrite;
 pub use protocol::{Answer, Ask, Task};
 pub use readdressing::{KEPT_SETTINGS, Readdressing};
+pub use reload::{Reader, Readiness, Reload};
 #[cfg(test)]
 pub use state::fresh;
 pub use state::{Cluster, Configuration, NodeState};

@@ -116,6 +116,7 @@ impl Node<'_> {
             Task::Grow { resource, growth } => {
                 return self.grow(resource, *growth).map(Answer::Measured);
             }
+            Task::Reload(reload) => return self.reload(*reload).map(Answer::Readiness),
             Task::Relocate(Relocation::Look { overwrite }) => {
                 return self.find_progress(overwrite).map(Answer::Relocation);
             }

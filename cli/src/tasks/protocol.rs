@@ -12,7 +12,7 @@ use two_node_ha_host::snap::membership::JoinSettings;
 use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 
 use super::relocation::{Progress, Relocation};
-use super::{BackingDevice, Growth, Measured, NodeState, Readdressing};
+use super::{BackingDevice, Growth, Measured, NodeState, Readdressing, Readiness, Reload};
 use crate::witness::Certificate;
 
 /// A request from the node where the command was typed, on the standard input of `init-node`.
@@ -75,6 +75,8 @@ pub enum Task {
     FileSystem,
     /// Grow one layer of the volume that is this resource of DRBD.
     Grow { resource: String, growth: Growth },
+    /// Have Corosync or DRBD read the file that `apply` has written.
+    Reload(Reload),
     /// Take a step of the move of volumes to other disks.
     Relocate(Relocation),
     /// Do this with the storage in the place of the volume.
@@ -253,6 +255,8 @@ pub enum Answer {
     Relocation(Progress),
     /// Answers [`Task::Grow`].
     Measured(Measured),
+    /// Answers [`Task::Reload`].
+    Readiness(Readiness),
     /// Answers [`Task::Replication`].
     Replication {
         /// Whether DRBD is connected to the peer.

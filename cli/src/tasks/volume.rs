@@ -172,7 +172,7 @@ impl Node<'_> {
     }
 }
 
-fn has_disk(resource: &drbd::Resource) -> bool {
+pub(super) fn has_disk(resource: &drbd::Resource) -> bool {
     let mut volumes = resource.volumes.iter();
     volumes.any(|volume| volume.disk != drbd::DiskState::Diskless)
 }

@@ -46,6 +46,8 @@ issue() {
 }
 
 {
+    # Several pairs may be set up at once, and the authority has one counter of serial numbers.
+    [ "$1" = look ] || { exec 9<"$authority" && flock 9; }
     case $1 in
         look) look ;;
         require-tls) require_tls ;;

@@ -91,8 +91,8 @@ impl<'a> Workers<'a> {
         behind.map_or(Ok(()), |workers| Err(Error::TooOld { to, workers }))
     }
 
-    /// What a person has to do once the pair has that version. A kubelet does not tell the snap's revision.
-    pub fn describe_refresh(&self, channel: &str, version: &str) -> Option<String> {
+    /// What a person has to do once the pair has that version, which `command` installs. A kubelet does not tell the snap's revision.
+    pub fn describe_refresh(&self, command: &str, version: &str) -> Option<String> {
         let (snap, workers) = (&self.config.k8s.snap, self.describe(|_| true)?);
         let until = if self.has_k8sd() {
             " Until then k8sd upgrades no feature, and lets no node join."
@@ -100,8 +100,8 @@ impl<'a> Workers<'a> {
             ""
         };
         Some(format!(
-            "The workers are left to you: {workers}. On each that lacks {version}, one at a time: `snap refresh {snap} \
-             --channel={channel}` and `snap refresh --hold {snap}`.{until}"
+            "The workers are left to you: {workers}. On each that lacks {version}, one at a time: `{command}` \
+             and `snap refresh --hold {snap}`.{until}"
         ))
     }
 }

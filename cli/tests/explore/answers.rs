@@ -109,6 +109,17 @@ impl Peer for On {
             complaint: "timed out".into(),
         };
         let status = status.ok_or(silent)?;
+        if let peer::Request::Order {
+            order: peer::Order::Apply { task },
+            ..
+        } = request
+        {
+            let paths = world.machines[self.node].paths.clone();
+            drop(world);
+            let answer = crate::tasks::answer_peer(task, NAMES[self.node], &paths, self);
+            let answer = serde_json::json!(answer).to_string();
+            return Ok(peer::Response::Applied { answer });
+        }
         let peer::Request::Order {
             order: peer::Order::Encryption(request),
             ..

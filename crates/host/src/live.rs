@@ -41,7 +41,9 @@ fn role(role: &drbd::Role) -> Role {
     }
 }
 
-fn summarise(resource: &drbd::Resource) -> Drbd {
+/// The same for a resource that is up.
+#[must_use]
+pub fn summarise(resource: &drbd::Resource) -> Drbd {
     let disk = resource
         .volumes
         .first()

@@ -128,7 +128,7 @@ pub enum Request {
         /// [`VERSION`]
         version: u32,
     },
-    /// Has the peer do something about the votes, a node that leaves, a lost disk, pods, images, or keys. An older agent refuses those
+    /// Has the peer do something about the votes, a node that leaves, a lost disk, pods, images, keys, or `apply`. An older agent refuses those
     /// that it does not know.
     Order {
         /// [`VERSION`]
@@ -226,6 +226,11 @@ pub enum Order {
     },
     /// The response is [`Response::Encryption`].
     Encryption(encryption::Request),
+    /// A part of the `apply` that is typed on the node that asks. The response is [`Response::Applied`].
+    Apply {
+        /// The input of `two-node-ha init-node --for-peer`, which decides what is allowed.
+        task: String,
+    },
 }
 
 /// Begins the reason for which an agent refuses a request that it does not know. Every version keeps these words.
@@ -340,6 +345,11 @@ pub enum Response {
     Encryption {
         /// What that request names.
         answer: encryption::Answer,
+    },
+    /// The response to [`Order::Apply`].
+    Applied {
+        /// The output of that command.
+        answer: String,
     },
     /// The response to [`Request::Configuration`].
     Compared,

@@ -7,6 +7,7 @@
 //! labs.
 
 mod agent;
+mod ansible;
 mod application;
 mod artefacts;
 mod bench;

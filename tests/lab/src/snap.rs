@@ -124,6 +124,8 @@ pub enum Setup {
     New,
     /// The same with the README's first configuration, which has a witness.
     Readme,
+    /// From blank machines by the Ansible role, with a witness. It needs --storage, and etcd.
+    Ansible,
 }
 
 /// How the nodes' Debian is set up.

@@ -65,7 +65,7 @@ pub const FULL_DISK: Sickness = Sickness {
         systemctl restart snap.k8s.containerd snap.k8s.kubelet",
 };
 
-/// Gives a running pair the second cable, or takes it away, as `apply` instructs.
+/// Gives a running pair the second cable, or takes it away.
 pub fn set_cable(lab: &Lab, is_wanted: bool) -> Result<()> {
     let voter = agent::voter(lab, SETTLE)?;
     let before = lab.read(voter, CONFIG)?.context("no configuration")?;
@@ -87,15 +87,7 @@ pub fn set_cable(lab: &Lab, is_wanted: bool) -> Result<()> {
     }
     for node in [voter.peer(), voter] {
         lab.write(node, CONFIG, config.as_bytes())?;
-        let said = lab.sh(node, "two-node-ha apply --yes 2>&1", SETTLE)?;
-        ensure!(
-            said.contains("corosync-cfgtool -R") && said.contains("drbdadm adjust r0"),
-            "apply on {node} does not say what to type: {said}"
-        );
-    }
-    lab.sh(voter, "corosync-cfgtool -R", COMMAND)?;
-    for node in [voter.peer(), voter] {
-        lab.sh(node, "drbdadm adjust all", SETTLE)?;
+        lab.sh(node, "two-node-ha apply --yes", SETTLE)?;
     }
     wait_until_well(lab, voter)
 }

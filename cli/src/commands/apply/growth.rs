@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 use two_node_ha_config::{PATH, Volume, format_size};
 use two_node_ha_disk::growing::SMALLEST_STEP;
 use two_node_ha_drbd::query;
-use two_node_ha_host::systemd::JOB;
+use two_node_ha_host::systemd::RESTART_OF_THE_AGENT;
 use two_node_ha_host::volume_size::{self, STORAGE_GROWING, Sizes, UNFINISHED};
 use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
 
 use crate::commands::pair::{self, Options};
 use crate::health::picture_of;
-use crate::pair::ThisNode;
-use crate::tasks::{Answer, Growth, Measured, Nodes, Replica, Task};
+use crate::pair::{ThisNode, lock_and_ask_peer};
+use crate::tasks::{Answer, Growth, HERE, Measured, Nodes, Replica, THERE, Task};
 use crate::waiting::waiting_for;
 
 /// What the backing file leaves free on its file system. A node with a full disk cannot take over.
@@ -63,7 +63,6 @@ pub(super) fn apply(
     volume: &Volume,
 ) -> Result<Outcome, String> {
     let site = &this.site;
-    let refused = |why| format!("nothing was applied: {why}");
     let Some(sizes) = Sizes::read(&site.paths, volume, false) else {
         return Ok(Outcome::NotDue);
     };
@@ -89,22 +88,30 @@ pub(super) fn apply(
         outln!("left: {why}");
         return Ok(Outcome::Left);
     }
-    let pair = this.log_in(options.ssh.as_deref())?;
-    let nodes = pair.nodes();
-    let check = || plan(volume, nodes.names, &measure(&nodes, volume)?);
+    let _lock = lock_and_ask_peer(site)?;
+    Nodes::with_agents(site, &this.toml, |nodes| grow(options, nodes, volume))
+}
+
+fn grow(options: &Options, nodes: &Nodes<'_>, volume: &Volume) -> Result<Outcome, String> {
+    if let Err(why) = require_peer(nodes, volume) {
+        outln!("left: {} grows on both nodes at once. {why}", volume.kind());
+        return Ok(Outcome::Left);
+    }
+    let refused = |why| format!("nothing was applied: {why}");
+    let check = || plan(volume, nodes.names, &measure(nodes, volume)?);
     let steps = check().map_err(refused)?;
     if !options.approve(&steps)? {
         return Ok(Outcome::Left);
     }
     // The question may have stood for hours.
     check().map_err(refused)?;
-    pair::take(&steps, |step| take(&nodes, volume, *step)).map_err(|why| {
+    pair::take(&steps, |step| take(nodes, volume, *step)).map_err(|why| {
         format!(
             "{} has not finished growing: {why}\nRun the same command again to resume",
             volume.kind()
         )
     })?;
-    let [one, other] = measure(&nodes, volume)?.map(|node| node.sizes);
+    let [one, other] = measure(nodes, volume)?.map(|node| node.sizes);
     outln!("{} has {} MiB", volume.kind(), one.drbd >> 20);
     if one.disk.abs_diff(other.disk) >= SMALLEST_STEP {
         let smaller = nodes.names[usize::from(other.disk < one.disk)];
@@ -114,6 +121,20 @@ pub(super) fn apply(
         );
     }
     Ok(Outcome::Done)
+}
+
+/// Fails until the other node has been told the same size, and can grow to it.
+fn require_peer(nodes: &Nodes<'_>, volume: &Volume) -> Result<(), String> {
+    let peer = nodes.names[THERE];
+    let theirs = measure_one(nodes, THERE, volume).map_err(|why| {
+        format!("{why}. Once the agent on {peer} runs, in this version, run this again")
+    })?;
+    match theirs.has_configuration || volume.backing.size().is_none() {
+        true => Ok(()),
+        false => Err(format!(
+            "{peer} has another {PATH}: copy the file there, and type `two-node-ha apply` there"
+        )),
+    }
 }
 
 fn refuse_to_shrink(volume: &Volume, sizes: &Sizes) -> Result<(), String> {
@@ -230,11 +251,18 @@ fn take(nodes: &Nodes<'_>, volume: &Volume, step: Step) -> Result<(), String> {
         Step::FileSystem => nodes
             .ask(primary, &task(volume, Growth::FileSystem))
             .map(drop),
-        Step::Agents => (0..2).try_for_each(|which| {
-            // Once an agent has accepted the configuration, nothing shows that the units are of an older one.
-            nodes.run(which, &["systemctl", "daemon-reload"], JOB)?;
-            nodes.ask(which, &Task::RestartAgent).map(drop)
-        }),
+        Step::Agents => {
+            // The restart ends the channel on which its answer would come.
+            let asked = nodes.ask(THERE, &Task::RestartAgent);
+            wait::until_ok(RESTART_OF_THE_AGENT, || {
+                let refusal = asked.clone().err().unwrap_or_default();
+                measure_one(nodes, THERE, volume)?
+                    .is_accepted
+                    .then_some(())
+                    .ok_or(refusal)
+            })?;
+            nodes.ask(HERE, &Task::RestartAgent).map(drop)
+        }
     }
 }
 
@@ -268,9 +296,16 @@ fn task(volume: &Volume, growth: Growth) -> Task {
 }
 
 fn measure(nodes: &Nodes<'_>, volume: &Volume) -> Result<[Measured; 2], String> {
-    match nodes.both(|_| task(volume, Growth::Measure))? {
-        [Answer::Measured(one), Answer::Measured(other)] => Ok([one, other]),
-        _ => Err(nodes.nonsense(1)),
+    Ok([
+        measure_one(nodes, HERE, volume)?,
+        measure_one(nodes, THERE, volume)?,
+    ])
+}
+
+fn measure_one(nodes: &Nodes<'_>, which: usize, volume: &Volume) -> Result<Measured, String> {
+    match nodes.ask(which, &task(volume, Growth::Measure))? {
+        Answer::Measured(measured) => Ok(measured),
+        _ => Err(nodes.nonsense(which)),
     }
 }
 

@@ -29,25 +29,36 @@ pub(super) fn refresh(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     };
     may_be_stopped(&picture_of(site))?;
     let installed = snap.installed()?;
-    let channel = args.channel.as_ref().unwrap_or(&installed.channel);
-    let to = plan::target(
-        k8s.distribution,
-        channel,
-        Offered::of(&snap.info(), channel).as_ref(),
-    )?;
-    plan::allowed(k8s.distribution, &site.me.name, &installed, to)?;
-    let option = args
-        .channel
-        .as_ref()
-        .map(|channel| format!("--channel={channel}"));
+    let file = args.source.read(nodes, snap.name)?;
+    let option = (args.channel.as_ref()).map(|channel| format!("--channel={channel}"));
     let mut refresh = vec!["snap", "refresh", snap.name];
-    refresh.extend(option.as_deref());
+    if let Some(file) = &file {
+        plan::check_file(
+            k8s.distribution,
+            &[(&site.me.name, &installed)],
+            &file.offered,
+        )?;
+        if file.offered.revision == installed.revision {
+            outln!("there is nothing to refresh");
+            return Ok(());
+        }
+        refresh = file.list_install_words(snap.name).into();
+    } else {
+        let channel = args.channel.as_ref().unwrap_or(&installed.channel);
+        let offered = Offered::of(&snap.info(), channel);
+        let to = plan::target(k8s.distribution, channel, offered.as_ref())?;
+        plan::allowed(k8s.distribution, &site.me.name, &installed, to)?;
+        refresh.extend(option.as_deref());
+    }
     if args.options.dry_run {
         outln!("{}", refresh.join(" "));
         return Ok(());
     }
     let question = "The snap of this node is refreshed, and its API server restarted. Continue?";
     confirmed(args.options.yes, question, "nothing was done")?;
+    if let Some(file) = &file {
+        file.acknowledge(nodes, HERE)?;
+    }
     let said = when_snapd_is_free(QUICK, || {
         may_be_stopped(&picture_of(site)).map_err(RefreshError::Other)?;
         nodes

@@ -4,6 +4,7 @@ use two_node_ha_config::Distribution;
 use two_node_ha_host::snap::installed::{Installed, Offered, minor};
 
 use super::plan::{self, On, RefreshStep};
+use crate::commands::snap_file::SnapFile;
 
 /// What a minor version needs beside the refresh, by the upgrade notes of the k8s snap.
 const NEEDS: [(u32, &str); 3] = [
@@ -23,7 +24,7 @@ const NEEDS: [(u32, &str); 3] = [
     ),
 ];
 
-/// The refresh of both nodes from one channel.
+/// The refresh of both nodes from one channel, or from a file of that name.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Stage {
     pub channel: String,
@@ -78,6 +79,25 @@ pub fn stages(
         });
     }
     Ok(stages)
+}
+
+/// The only stage of a refresh from a file.
+pub fn plan_file(
+    distribution: &Distribution,
+    voter: On<'_>,
+    spare: On<'_>,
+    file: &SnapFile,
+) -> Result<Stage, String> {
+    let to = plan::check_file(distribution, &[voter, spare], &file.offered)?;
+    let is_new = [voter, spare]
+        .iter()
+        .all(|(_, snap)| minor(&snap.version) < Some(to));
+    Ok(Stage {
+        channel: file.snap.clone(),
+        offered: Some(file.offered.clone()),
+        begins: is_new.then_some(to),
+        steps: plan::order_steps(voter, spare, |snap| snap.revision != file.offered.revision),
+    })
 }
 
 /// The plan for a person.
@@ -188,6 +208,40 @@ mod tests {
             way([34, 34], 33)
                 .unwrap_err()
                 .contains("cannot be downgraded")
+        );
+    }
+
+    #[test]
+    fn a_file_resumes_by_revisions_and_skips_no_minor_version() {
+        let snap = |version: &str, revision: &str| Installed {
+            version: version.into(),
+            revision: revision.into(),
+            channel: "-".into(),
+        };
+        let file = SnapFile {
+            snap: "/root/k8s.snap".into(),
+            assertions: String::new(),
+            offered: Offered {
+                version: "v1.35.2".into(),
+                revision: "44".into(),
+            },
+        };
+        let plan = |voter: &Installed, spare: &Installed| {
+            let stage = plan_file(
+                Distribution::K8S_ETCD,
+                ("haone", voter),
+                ("hatwo", spare),
+                &file,
+            );
+            stage.map(|stage| (stage.begins, stage.steps.len()))
+        };
+        let (old, new) = (snap("v1.34.1", "40"), snap("v1.35.2", "44"));
+        assert_eq!(plan(&old, &old), Ok((Some(35), 3)));
+        assert_eq!(plan(&old, &new), Ok((None, 2)));
+        assert_eq!(plan(&new, &new), Ok((None, 0)));
+        assert!(
+            plan(&snap("v1.33.1", "30"), &old).is_err()
+                && plan(&old, &snap("v1.36.0", "50")).is_err()
         );
     }
 }

@@ -14,6 +14,7 @@ use two_node_ha_host::snap::installed::Installed;
 use two_node_ha_host::wait;
 use two_node_ha_kube::{node, upgrade};
 
+use super::snap_file::{SnapFile, Source};
 use super::until_both::until_both;
 use super::{confirmed, r#move, pair};
 use crate::config_file::Selection;
@@ -39,8 +40,10 @@ use snap::Snap;
 pub struct Args {
     /// The channel to follow from now on, such as 1.35-classic/stable (MicroK8s: 1.35/stable); by default the one that
     /// is followed
-    #[arg(long, value_name = "TRACK/RISK")]
+    #[arg(long, value_name = "TRACK/RISK", conflicts_with = "file")]
     channel: Option<String>,
+    #[command(flatten)]
+    source: Source,
     #[command(flatten)]
     options: pair::Options,
     /// Refresh this node alone, which must not be the voter
@@ -86,15 +89,33 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         nodes.snap(&spare).installed()?,
     );
     let (first, second) = ((voter.as_str(), &on_voter), (spare.as_str(), &on_spare));
-    let channel = plan::channel(first, second, args.channel.as_deref())?;
     let distribution = site.config.k8s.distribution;
-    let stages = minors::stages(
-        distribution,
-        first,
-        second,
-        channel,
-        &nodes.snap(&spare).info(),
-    )?;
+    let file = args.source.read(&nodes.nodes, &site.config.k8s.snap)?;
+    let stages = match &file {
+        Some(file) => vec![minors::plan_file(distribution, first, second, file)?],
+        None => {
+            let channel = plan::channel(first, second, args.channel.as_deref())?;
+            minors::stages(
+                distribution,
+                first,
+                second,
+                channel,
+                &nodes.snap(&spare).info(),
+            )?
+        }
+    };
+    let source = match &file {
+        Some(file) => format!(
+            "snap ack {} && {}",
+            file.assertions,
+            file.list_install_words(&site.config.k8s.snap).join(" ")
+        ),
+        None => format!(
+            "snap refresh {} --channel={}",
+            site.config.k8s.snap,
+            stages.last().map_or("", |last| &last.channel)
+        ),
+    };
     outln!("{}, {}", has(&voter, &on_voter), has(&spare, &on_spare));
     out!("{}", minors::describe(distribution, &stages));
     // A refresh may be what mends an API server.
@@ -105,7 +126,7 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     let workers = Workers::among(&objects, &site.config);
     let advise = |snap: &Installed| {
         if let Some(left) =
-            workers.describe_refresh(channel, &format!("{} ({})", snap.version, snap.revision))
+            workers.describe_refresh(&source, &format!("{} ({})", snap.version, snap.revision))
         {
             outln!("{left}");
         }
@@ -132,13 +153,22 @@ fn both(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     }
     confirmed(args.options.yes, "Go on?", "nothing was done")?;
     nodes.hold()?;
-    for stage in &stages {
-        nodes.go_through(stage, args.timeout).map_err(|why| {
-            format!(
-                "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
-                 two-node-ha-runbook(7), \"A newer k8s snap is to be installed\""
-            )
-        })?;
+    let go_through = |files: Option<[&SnapFile; 2]>| {
+        stages.iter().try_for_each(|stage| {
+            nodes.go_through(stage, files, args.timeout).map_err(|why| {
+                format!(
+                    "{why}. The same command resumes from here once `two-node-ha status` shows a healthy cluster; see \
+                     two-node-ha-runbook(7), \"A newer k8s snap is to be installed\""
+                )
+            })
+        })
+    };
+    match &file {
+        None => go_through(None)?,
+        Some(own) => {
+            own.acknowledge(&nodes.nodes, HERE)?;
+            own.lend_to_peer(&pair, |theirs| go_through(Some([own, theirs])))?;
+        }
     }
     let (one, other) = (
         nodes.snap(&voter).installed()?,
@@ -211,7 +241,13 @@ impl Work<'_> {
         }
     }
 
-    fn go_through(&self, stage: &Stage, timeout: u64) -> Result<(), Failure> {
+    /// `files` are those of this node and of the other one.
+    fn go_through(
+        &self,
+        stage: &Stage,
+        files: Option<[&SnapFile; 2]>,
+        timeout: u64,
+    ) -> Result<(), Failure> {
         let within = Duration::from_secs(timeout);
         if stage.begins.is_some() && self.site.config.k8s.distribution.manager.is_some() {
             self.wait_for_features(within)?;
@@ -219,7 +255,13 @@ impl Work<'_> {
         for step in &stage.steps {
             outln!("{}", step.words());
             match step {
-                RefreshStep::Refresh(node) => self.refresh(node, &stage.channel, timeout)?,
+                RefreshStep::Refresh(node) => {
+                    let source: &[&str] = match files.map(|files| files[self.index(node)]) {
+                        Some(file) => &["--file", &file.snap, "--assert", &file.assertions],
+                        None => &["--channel", &stage.channel],
+                    };
+                    self.refresh(node, source, timeout)?
+                }
                 RefreshStep::Move(node) => r#move::to(self.site, node, within)?,
             }
             until_both(self.site, within, PairStatus::has_spare_but_for_versions)?;
@@ -256,17 +298,16 @@ impl Work<'_> {
             .try_for_each(|node| self.snap(node).hold())
     }
 
-    fn refresh(&self, node: &str, channel: &str, timeout: u64) -> Result<(), String> {
+    fn refresh(&self, node: &str, source: &[&str], timeout: u64) -> Result<(), String> {
         let words = [
             "refresh",
             "--here",
             "--yes",
-            "--channel",
-            channel,
             "--timeout",
             &timeout.to_string(),
         ];
-        self.nodes.command(self.index(node), &words)
+        self.nodes
+            .command(self.index(node), &[&words, source].concat())
     }
 }
 

@@ -76,6 +76,15 @@ pub fn steps(
         installed.channel != channel
             || offered.is_none_or(|offered| offered.revision != installed.revision)
     };
+    Ok(order_steps(voter, spare, needs))
+}
+
+/// The steps for the nodes that need a refresh.
+pub fn order_steps(
+    voter: On<'_>,
+    spare: On<'_>,
+    needs: impl Fn(&Installed) -> bool,
+) -> Vec<RefreshStep> {
     let mut steps = Vec::new();
     if needs(spare.1) {
         steps.push(RefreshStep::Refresh(spare.0.to_owned()));
@@ -84,7 +93,22 @@ pub fn steps(
         steps.push(RefreshStep::Move(spare.0.to_owned()));
         steps.push(RefreshStep::Refresh(voter.0.to_owned()));
     }
-    Ok(steps)
+    steps
+}
+
+/// The minor version in a file of the snap, if these nodes can go to it.
+pub fn check_file(
+    distribution: &Distribution,
+    nodes: &[On<'_>],
+    offered: &Offered,
+) -> Result<u32, String> {
+    let has = format!("the file has {}", offered.version);
+    let to = minor(&offered.version)
+        .ok_or_else(|| format!("nothing was done: {has}, which is no version of Kubernetes"))?;
+    for (node, installed) in nodes {
+        allowed(distribution, node, installed, to).map_err(|why| format!("{has}. {why}"))?;
+    }
+    Ok(to)
 }
 
 /// Fails if the node cannot go to that minor version.

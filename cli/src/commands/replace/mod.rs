@@ -14,12 +14,13 @@ use two_node_ha_host::snap::membership::{self, JoinSettings};
 use two_node_ha_planner::printable::printable;
 
 use super::serving::until_both_serve;
+use super::snap_file::{READING, SnapFile, Source};
 use super::until_both::until_both;
 use super::{joining, maintenance, pair};
 use crate::failure::Failure;
 use crate::health::picture::PairStatus;
 use crate::health::picture_of;
-use crate::pair::ThisNode;
+use crate::pair::{Pair, ThisNode};
 use crate::site::{Site, VolumeSite};
 use crate::tasks::{Demands, HERE, NodeState, Nodes, Overwrite, THERE, Task};
 use crate::witness;
@@ -28,7 +29,7 @@ use plan::{Seen, Step};
 /// Replace a dead machine or disk with a new one, without downtime
 ///
 /// Run it on the voter. A new machine needs the old one's name and addresses, this package, and the snap, freshly installed and
-/// in no cluster. The command logs in there by ssh, shows its steps, and asks. If it is
+/// in no cluster, unless --file has it. The command logs in there by ssh, shows its steps, and asks. If it is
 /// interrupted, run it again. A device or file that holds data is overwritten only if --overwrite names it.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
@@ -37,6 +38,8 @@ pub struct Args {
     target: String,
     #[command(flatten)]
     options: pair::Options,
+    #[command(flatten)]
+    source: Source,
     /// The options for `k8s join-cluster --file`; by default the settings of this node's control plane, and its registry mirrors
     #[arg(long, value_name = "FILE")]
     join_config: Option<PathBuf>,
@@ -79,7 +82,9 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         })?;
     }
     let cluster = picture.cluster.as_ref().map_err(ToString::to_string)?;
+    let file = args.source.read(&nodes, &site.config.k8s.snap)?;
     let seen = Seen {
+        offered: file.as_ref().map(|file| &*file.offered.version),
         here: &here,
         there: &there,
         is_online: cluster.node(name).is_some_and(|node| node.online),
@@ -154,6 +159,8 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     }
     let work = Work {
         site,
+        pair: &pair,
+        file,
         nodes,
         here: &here,
         was_set_up: there.moved,
@@ -240,6 +247,8 @@ fn read_demands(site: &VolumeSite) -> Result<Demands, String> {
 
 struct Work<'a> {
     site: &'a Site,
+    pair: &'a Pair<'a>,
+    file: Option<SnapFile>,
     nodes: Nodes<'a>,
     here: &'a NodeState,
     /// Whether only the disk is new there.
@@ -261,12 +270,20 @@ impl Work<'_> {
                 DOWNLOAD,
             )
         };
-        let refreshed = refresh("--hold").and_then(|_| refresh(&revision));
+        let install = |file: &SnapFile| {
+            (self.nodes).run(THERE, &file.list_install_words(&config.k8s.snap), READING)
+        };
+        let refreshed = match &self.file {
+            Some(file) => file
+                .lend_to_peer(self.pair, install)
+                .and_then(|_| refresh("--hold")),
+            None => refresh("--hold").and_then(|_| refresh(&revision)),
+        };
         if joining::versions_fit(self.here, &self.nodes.state(THERE)?, config) {
             return Ok(());
         }
         Err(format!(
-            "{}. To copy the snap from here, see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
+            "{}. Without a store, name the snap by --file: see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
             refreshed
                 .err()
                 .unwrap_or_else(|| format!("{name} still has another version"))

@@ -38,6 +38,8 @@ pub enum Step {
 
 /// What the plan is made from.
 pub struct Seen<'a> {
+    /// The version in the file of the snap, if one is named.
+    pub offered: Option<&'a str>,
     /// The voter.
     pub here: &'a NodeState,
     pub there: &'a NodeState,
@@ -68,9 +70,12 @@ pub fn plan(
     let mut steps = Vec::new();
     if !there.member && !versions_fit(here, there, config) {
         let [from, to] = [there, here].map(|node| node.snap.as_deref().unwrap_or_default());
-        let words = format!(
-            "{name}: refresh the snap from {from} to {to}, as no other patch version may join"
-        );
+        let words = match seen.offered {
+            Some(version) => format!("{name}: install the snap {version} from the file"),
+            None => format!(
+                "{name}: refresh the snap from {from} to {to}, as no other patch version may join"
+            ),
+        };
         steps.push((Step::Version, words));
     }
     if !there.member {
@@ -214,13 +219,25 @@ fn machine_obstacles(seen: &Seen<'_>, config: &Config, is_ours: bool) -> Vec<Str
         ));
     }
     let version = |node: &NodeState| node.snap.as_deref().and_then(minor);
-    if let Some(wanted) = version(here).filter(|wanted| version(there) != Some(*wanted)) {
+    if let Some((own, offered)) = here
+        .snap
+        .as_deref()
+        .zip(seen.offered)
+        .filter(|_| !there.member)
+    {
+        if minor(own) != minor(offered) || !membership::of(config).accepts_versions(own, offered) {
+            all.push(format!(
+                "needs {own}, as {} has, and the file has {offered}: see two-node-ha-runbook(7), \"A node cannot leave or join Kubernetes\"",
+                here.node
+            ));
+        }
+    } else if let Some(wanted) = version(here).filter(|wanted| version(there) != Some(*wanted)) {
         let verb = there
             .snap
             .as_ref()
             .map_or("install --classic", |_| "refresh");
         all.push(format!(
-            "needs Kubernetes 1.{wanted}, as {} has: `snap {verb} {snap} --channel={}`",
+            "needs Kubernetes 1.{wanted}, as {} has: `snap {verb} {snap} --channel={}`, or name its file by --file",
             here.node,
             config.k8s.distribution.channel(wanted)
         ));
@@ -299,6 +316,7 @@ mod tests {
         overwrite: bool,
     ) -> Result<Vec<Step>, String> {
         let seen = Seen {
+            offered: None,
             here: &working("haone"),
             there,
             is_online,
@@ -384,6 +402,7 @@ mod tests {
     #[test]
     fn a_silent_snapd_on_the_voter_does_not_let_any_version_in() {
         let seen = Seen {
+            offered: None,
             here: &NodeState {
                 snap: None,
                 ..working("haone")
@@ -458,6 +477,7 @@ mod tests {
         .unwrap();
         let add = |there: &NodeState| {
             let seen = Seen {
+                offered: None,
                 here: &working("haone"),
                 there,
                 is_online: false,
@@ -490,5 +510,34 @@ mod tests {
                 .unwrap_err()
                 .contains("--overwrite hatwo:/opt/drbd1-backstore")
         );
+    }
+
+    #[test]
+    fn a_file_with_the_voters_version_is_installed_on_a_machine_without_the_snap() {
+        let (here, there) = (
+            working("haone"),
+            NodeState {
+                snap: None,
+                ..new_machine()
+            },
+        );
+        let plan = |offered| {
+            let seen = Seen {
+                offered,
+                here: &here,
+                there: &there,
+                is_online: false,
+                is_copied: false,
+                volume: Demands::default(),
+            };
+            plan(&seen, &config(), &[]).map(|steps| steps[0].0)
+        };
+        assert_eq!(plan(here.snap.as_deref()), Ok(Step::Version));
+        assert!(
+            plan(Some("v1.30.9"))
+                .unwrap_err()
+                .contains("the file has v1.30.9")
+        );
+        assert!(plan(None).unwrap_err().contains("--file"));
     }
 }

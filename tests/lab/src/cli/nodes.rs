@@ -67,7 +67,7 @@ pub fn plan(places: &Places, args: &UpArgs) -> Result<up::Plan> {
     let snap = snap(places, args)?;
     let usual = match snap.setup {
         Setup::Readme => form::Room::around(readme::VOLUME),
-        Setup::Cached | Setup::New => form::Room::usual(snap.datastore),
+        Setup::Cached | Setup::New | Setup::Ansible => form::Room::usual(snap.datastore),
     };
     Ok(up::Plan {
         snap,
@@ -122,7 +122,7 @@ pub fn snap(places: &Places, args: &UpArgs) -> Result<Snap> {
         workloads,
         network: args.network,
         storage: args.storage,
-        witness: args.witness || setup == Setup::Readme,
+        witness: args.witness || matches!(setup, Setup::Readme | Setup::Ansible),
     })
 }
 

@@ -16,6 +16,9 @@ pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
     for node in NODES {
         grow(&places.node(node.name()).join("disk.img"), plan.room.beyond)?;
     }
+    if plan.snap.setup == Setup::Ansible {
+        return crate::ansible::prepare(lab, plan);
+    }
     let mut toml = match (plan.snap.setup, plan.snap.witness) {
         (Setup::Readme, _) => readme::configuration()?,
         (_, true) => witness::with_fencing(&own_configuration(places, plan)?, &witness::table())?,

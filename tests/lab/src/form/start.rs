@@ -28,6 +28,9 @@ const INIT: Duration = Duration::from_secs(1200);
 /// # Errors
 /// When Pacemaker does not take them.
 pub fn first_start(lab: &Lab) -> Result<()> {
+    if lab.snap().setup == Setup::Ansible {
+        return crate::ansible::set_up(lab);
+    }
     if lab.snap().witness || lab.snap().setup != Setup::Cached {
         return first_init(lab);
     }

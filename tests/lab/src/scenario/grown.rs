@@ -34,7 +34,6 @@ fn with_cuts(stage: &mut Stage) -> Result<()> {
         Duration::from_millis(200),
     );
     writer.wait_count(20, SETTLE)?;
-    NODES.iter().try_for_each(|node| form::log_in(lab, *node))?;
     configure(lab, size - 64)?;
     expect_refusal(lab, voter, "two-node-ha apply --yes", "cannot shrink")?;
     let settle = || {

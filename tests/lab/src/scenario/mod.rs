@@ -11,6 +11,7 @@ mod back_at_once;
 pub mod backed_up;
 mod boot_delay;
 mod broken_config;
+mod by_ansible;
 mod cables;
 pub mod cannot_take_over;
 mod cilium_waits;
@@ -83,6 +84,7 @@ mod readdressed;
 mod readme;
 mod real_time;
 pub mod refreshed;
+mod refreshed_offline;
 mod removed;
 mod replaced;
 mod return_as_spare;
@@ -186,7 +188,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 210] = [
+pub static SCENARIOS: [Scenario; 212] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -390,6 +392,8 @@ pub static SCENARIOS: [Scenario; 210] = [
     microk8s_typed::MEMBERSHIP,
     refreshed::SCENARIO,
     refreshed::ACROSS,
+    refreshed_offline::SCENARIO,
+    by_ansible::SCENARIO,
     private_mount::SCENARIO,
     // Before `dead-watches`, after which an agent is told once that the watches are alive again.
     idle_agent::SCENARIO,

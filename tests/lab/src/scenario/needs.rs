@@ -10,7 +10,7 @@ use super::{
     services_gated, sick, upgraded, witness_decides, witness_shared, witness_stale,
     witness_unconfirmed,
 };
-use crate::snap::{Datastore, Snap, Snapd};
+use crate::snap::{Datastore, Setup, Snap, Snapd};
 
 impl Scenario {
     /// Why it cannot be run in such a lab.
@@ -25,6 +25,12 @@ impl Scenario {
         }
         if NEED_STORE.contains(&self.name) && snap.snapd == Snapd::Real {
             return Some("it needs a store, which only snapd's stand-in has".to_owned());
+        }
+        if self.name == super::refreshed_offline::SCENARIO.name && snap.snapd != Snapd::Real {
+            return Some("it needs --snapd real".to_owned());
+        }
+        if self.name == super::by_ansible::SCENARIO.name && snap.setup != Setup::Ansible {
+            return Some("it needs --setup ansible".to_owned());
         }
         if self.name.starts_with("network-") {
             return (!snap.network).then(|| "it needs --network".to_owned());

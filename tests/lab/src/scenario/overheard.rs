@@ -202,10 +202,8 @@ fn listen_to_ipv6(stage: &mut Stage) -> Result<()> {
     });
     let apply = |toml: &str| {
         witness::configure(lab, toml)?;
-        for command in ["two-node-ha apply --yes", "drbdadm adjust all"] {
-            [voter.peer(), voter]
-                .into_iter()
-                .try_for_each(|node| lab.sh(node, command, SETTLE).map(drop))?;
+        for node in [voter.peer(), voter] {
+            lab.sh(node, "two-node-ha apply --yes", SETTLE)?;
         }
         unfit::wait_until_well(lab, voter)
     };

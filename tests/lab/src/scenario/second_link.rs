@@ -60,17 +60,13 @@ fn run(stage: &mut Stage) -> Result<()> {
     stage.check_writes()
 }
 
-/// Gives both nodes this configuration, and updates Corosync as `apply` instructs.
+/// Gives both nodes this configuration.
 fn take(lab: &Lab, config: &str) -> Result<()> {
     for node in NODES {
         lab.write(node, CONFIG, config.as_bytes())?;
-        let said = lab.sh(node, "two-node-ha apply --yes 2>&1", SETTLE)?;
-        ensure!(
-            said.contains("corosync-cfgtool -R"),
-            "apply on {node} does not say what to type: {said}"
-        );
+        lab.sh(node, "two-node-ha apply --yes", SETTLE)?;
     }
-    lab.sh(NODES[0], "corosync-cfgtool -R", COMMAND).map(drop)
+    Ok(())
 }
 
 /// Corosync's packets on one network are dropped by both nodes, which see it, and go on.

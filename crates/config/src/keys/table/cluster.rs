@@ -416,8 +416,7 @@ pub(super) const KEYS: &[Key] = &[
          the writes of one side will be discarded. A dead Corosync cannot be told from a dead node.\n\nWith \
          `none`, DRBD asks nobody: every partition makes two primaries, and the writes of one side will be \
          discarded.\n\nThe answers to DRBD, and the evidence for each, are in two-node-ha-hook(8), section \
-         FENCING. A change of this key takes effect after `two-node-ha apply` on both nodes and `drbdadm \
-         adjust`.",
+         FENCING. A change of this key takes effect after `two-node-ha apply` on both nodes.",
     )
     .default("\"stonith\"")
     .script("property stonith-enabled=false"),

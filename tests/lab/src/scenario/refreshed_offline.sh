@@ -1,0 +1,24 @@
+# shellcheck shell=sh disable=SC2154
+# On a node: makes of the lab's snap what `snap download` saves, signed by a new key. Prints that key's identifier.
+cd /root || exit
+export HOME=/root
+mksquashfs /usr/lib/two-node-ha-lab/snap new.snap -quiet -no-progress -noI -noD -noF -all-root >&2
+mkdir -p .snap
+mkdir -m 0700 .snap/gnupg
+gpg --homedir .snap/gnupg --quiet --batch --passphrase '' --quick-generate-key default rsa4096 sign never
+key=$(snap keys | awk '$1 == "default" { print $2 }')
+digest=$(snap info --verbose ./new.snap | awk '$1 == "sha3-384:" { print $2 }')
+
+sign() { # TYPE FIELDS
+    printf '{"type": "%s", "authority-id": "canonical", %s}' "$1" "$2" | snap sign
+}
+both="\"snap-id\": \"$(printf %032d 1)\", \"timestamp\": \"$(date --utc +%FT%TZ)\""
+sign account-key "\"account-id\": \"canonical\", \"name\": \"lab\", \"public-key-sha3-384\": \"$key\",
+    \"since\": \"2020-01-01T00:00:00Z\", \"body\": \"$(snap export-key | sed -z 's/\n$//; s/\n/\\n/g')\"" >signer
+{
+    sign snap-declaration "$both, \"series\": \"16\", \"snap-name\": \"$name\", \"publisher-id\": \"canonical\""
+    echo
+    sign snap-revision "$both, \"snap-sha3-384\": \"$digest\", \"snap-size\": \"$(stat -c %s new.snap)\",
+        \"snap-revision\": \"$revision\", \"developer-id\": \"canonical\""
+} >new.assert
+echo "$key"
