@@ -104,6 +104,7 @@ pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
         | Response::Description(_)
         | Response::Digests { .. }
         | Response::Encryption { .. }
+        | Response::Applied { .. }
         | Response::Refused { .. } => false,
     }
 }

@@ -4,7 +4,7 @@ use crate::client::Lab;
 use crate::cluster::{LINKS, NODES, Node};
 use crate::scenario::{COMMAND, SETTLE};
 use crate::{agent, application};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
 const CONFIG: &str = "/etc/two-node-ha.toml";
 
