@@ -1,5 +1,6 @@
 //! `two-node-ha status`.
 
+mod causes;
 mod here;
 mod json;
 mod screen;

@@ -11,6 +11,7 @@ use two_node_ha_planner::observation::{Drbd, Mount, Services};
 use two_node_ha_protocol::control::Status;
 use two_node_ha_protocol::history::Kind;
 
+use super::causes;
 use super::here::{compared, mounted};
 use crate::health::Outlook;
 use crate::health::picture::{Node, PairStatus};
@@ -35,9 +36,10 @@ pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
         Outlook::Blocked | Outlook::NoAgent => RED,
     };
     let mut text = format!("{}\n", look.painted(&words, colour));
-    let conditions = picture.conditions();
-    for condition in &conditions {
-        let (label, colour) = match condition.severity {
+    let messages = causes::group(picture.conditions(), &picture.config);
+    for message in &messages {
+        let condition = &message.cause;
+        let (label, colour) = match message.find_severity() {
             Severity::Blocked => ("BLOCKED", RED),
             Severity::Degraded => ("DEGRADED", YELLOW),
             Severity::Unknown => ("unknown", YELLOW),
@@ -49,6 +51,10 @@ pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
             "\n{first}{}",
             wrapped(&condition.describe(), look.width, LABEL)
         );
+        for effect in &message.effects {
+            let words = wrapped(&effect.describe(), look.width, LABEL);
+            text += &format!("\n{:<LABEL$}{words}", "    also:");
+        }
         // What passes by itself needs no reading.
         if condition.severity != Severity::Busy || condition.remedy.is_some() {
             let lines = condition
@@ -61,7 +67,7 @@ pub fn screen(picture: &PairStatus, look: Look, now: SystemTime) -> String {
             }
         }
     }
-    if !conditions.is_empty() {
+    if !messages.is_empty() {
         text += "\n";
     }
     text += "\n";

@@ -1,11 +1,18 @@
 ---
-- name: Install the witness's package
-  ansible.builtin.apt:
-    name: corosync-qnetd
-    cache_valid_time: 86400
+- name: Prepare the witness
   delegate_to: "{{ two_node_ha_witness }}"
   throttle: 1
   when: two_node_ha_witness | length > 0
+  block:
+    - name: Update apt's lists on a new witness
+      ansible.builtin.command:  # noqa: command-instead-of-module
+        cmd: apt-get update
+        creates: /usr/bin/corosync-qnetd
+      failed_when: false
+
+    - name: Install the witness's package
+      ansible.builtin.apt:
+        name: corosync-qnetd
 
 - name: Log in with a key for this run
   vars:
