@@ -1,7 +1,8 @@
 //! The real Ansible plays the project's role against the three machines, over ssh and sudo.
 
+use crate::application::ADDRESS;
 use crate::client::Lab;
-use crate::cluster::{MACHINES, NODES, Node};
+use crate::cluster::{MACHINES, NODES, Node, PREFIX};
 use crate::scenario::{COMMAND, SETTLE};
 use crate::{host, image, net, progress, up, witness};
 use anyhow::{Context as _, Result, ensure};
@@ -71,6 +72,7 @@ pub fn prepare(lab: &Lab, plan: &up::Plan) -> Result<()> {
                 "two_node_ha_witness": "arbiter",
                 "two_node_ha_volume_size": format!("{}MiB", plan.room.volume),
                 "two_node_ha_storage_size": "400MiB",
+                "two_node_ha_tables": format!("[[address]]\nip = \"{ADDRESS}/{PREFIX}\""),
                 "two_node_ha_backup": {"time": "02:30", "keep": 3, "repository": "/host/disk"},
                 "two_node_ha_backup_password": "the lab's password",
             },

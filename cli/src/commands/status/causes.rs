@@ -30,11 +30,16 @@ fn find_link(condition: &Condition, config: &Config) -> Option<Link> {
         return (Link::BOTH.into_iter()).find(|link| condition.what.starts_with(link.name()));
     }
     let mut words = condition.what.split([' ', ',']);
-    let address: IpAddr = words.find_map(|word| word.parse().ok()).filter(|_| condition.id == LINK_DOWN)?;
-    config.nodes.iter().find_map(|node| match node.address == address {
-        true => Some(Link::Uplink),
-        false => (node.cable_address == Some(address)).then_some(Link::Cable),
-    })
+    let address: IpAddr = words
+        .find_map(|word| word.parse().ok())
+        .filter(|_| condition.id == LINK_DOWN)?;
+    config
+        .nodes
+        .iter()
+        .find_map(|node| match node.address == address {
+            true => Some(Link::Uplink),
+            false => (node.cable_address == Some(address)).then_some(Link::Cable),
+        })
 }
 
 /// The worst first.
@@ -53,7 +58,9 @@ pub(super) fn group(mut all: Vec<Condition>, config: &Config) -> Vec<Message> {
             // Each node has its own cable to the switch.
             (Link::Uplink, LINK_DOWN) => false,
             (Link::Uplink, "witness-away" | "address-down") => true,
-            (Link::Uplink, "voter-cannot-serve" | "spare-cannot-serve") => one.what.contains("carrier"),
+            (Link::Uplink, "voter-cannot-serve" | "spare-cannot-serve") => {
+                one.what.contains("carrier")
+            }
             _ => is_of_link(one),
         };
         let effects = all.extract_if(.., follows).collect();
@@ -85,21 +92,36 @@ mod tests {
         let mut all = vec![
             WITNESS_AWAY.raise("the witness does not vote for hatwo"),
             SPARE_CANNOT_SERVE.raise(flaw),
-            Kind::warning(LINK_BYPASSED, "").raise(format!("{} does not reach the other node", link.name())),
+            Kind::warning(LINK_BYPASSED, "")
+                .raise(format!("{} does not reach the other node", link.name())),
         ];
-        let down = |ip| Kind::warning(LINK_DOWN, "").raise(format!("eth0, the link of {ip}, has no carrier"));
+        let down = |ip| {
+            Kind::warning(LINK_DOWN, "").raise(format!("eth0, the link of {ip}, has no carrier"))
+        };
         all.extend(addresses.iter().map(down));
         let messages = group(all, &config);
         assert_eq!(messages[0].find_severity(), Severity::Degraded);
-        (messages.iter().map(|one| (one.cause.id.to_string(), one.effects.len()))).collect()
+        (messages
+            .iter()
+            .map(|one| (one.cause.id.to_string(), one.effects.len())))
+        .collect()
     }
 
     #[test]
     fn a_dead_link_is_one_message_and_hides_no_remedy_of_another_cause() {
         let own = [world::config().nodes[1].address.to_string()];
-        assert_eq!(play(Link::Uplink, &own, "eth0 has no carrier"), [(LINK_DOWN.into(), 3)]);
-        assert_eq!(play(Link::Uplink, &[], "eth0 has a carrier, but"), [(LINK_BYPASSED.into(), 3)]);
-        assert_eq!(play(Link::Uplink, &own, "its kubelet does not run").len(), 2);
+        assert_eq!(
+            play(Link::Uplink, &own, "eth0 has no carrier"),
+            [(LINK_DOWN.into(), 3)]
+        );
+        assert_eq!(
+            play(Link::Uplink, &[], "eth0 has a carrier, but"),
+            [(LINK_BYPASSED.into(), 3)]
+        );
+        assert_eq!(
+            play(Link::Uplink, &own, "its kubelet does not run").len(),
+            2
+        );
         let ends = ["203.0.113.1", "203.0.113.2"].map(String::from);
         let of_cable = play(Link::Cable, &ends, "its kubelet does not run");
         assert_eq!((of_cable.len(), &of_cable[2]), (3, &(LINK_DOWN.into(), 2)));
