@@ -28,11 +28,12 @@ use crate::failure::Failure;
 use crate::pair::ThisNode;
 use crate::setup::cluster::{self, ClusterState};
 use crate::setup::file::{self, State, Wanted};
+use crate::setup::reader::Reader;
 use crate::setup::rendered::secret;
 use crate::setup::{change, forwarder, swap};
 use crate::site::Site;
 use crate::tasks::relocation::accept_disks;
-use crate::tasks::{Nodes, Overwrite, Reader};
+use crate::tasks::{Nodes, Overwrite};
 use crate::{output, pair};
 use encryption::Switch;
 pub(super) use growth::Outcome;
@@ -80,6 +81,8 @@ pub struct Args {
     selection: Selection,
 }
 
+/// Of the object that --json prints.
+const VERSION: u32 = 1;
 /// Timeout for the voter to start after the resources are first loaded into Pacemaker.
 const FIRST: Duration = Duration::from_secs(15 * 60);
 /// How long Pacemaker may take to form the cluster after its start.
@@ -93,7 +96,7 @@ pub fn run(args: &Args) -> Result<bool, Failure> {
     }
     let is_all = output::divert_to_stderr(|| go(args, &this, &bytes))?;
     let changed = args.options.has_changes.get();
-    let result = serde_json::json!({"format": 1, "changed": changed, "pending": !is_all});
+    let result = serde_json::json!({"format": VERSION, "changed": changed, "pending": !is_all});
     out!("{}", output::json(&result)?);
     Ok(is_all)
 }

@@ -9,7 +9,7 @@ use two_node_ha_config::{Backing, FenceDevice, FencingMode, PulledPlug};
 use super::{Finding, Node};
 use crate::setup::device::{Answer, ask};
 use crate::setup::file::{self, State};
-use crate::tasks::Reader;
+use crate::setup::reader::Reader;
 
 pub(super) fn examine(node: &Node<'_>) -> Vec<Finding> {
     let mut all = vec![configuration(node), programs(node), files(node), key(node)];

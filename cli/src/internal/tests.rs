@@ -95,7 +95,7 @@ fn no_unit_of_the_package_the_generator_or_apply_is_refused() {
         fs::read_dir(path).unwrap().map(|entry| entry.unwrap())
     };
     let mut calls = Vec::from(
-        ["relieve --drain", "claims chore {}"]
+        ["relieve --drain", "claims chore {}", "init-node --for-peer"]
             .map(|call| ("two-node-ha-k8s.service".to_owned(), call.to_owned())),
     );
     for unit in list("../units") {

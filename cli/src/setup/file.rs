@@ -11,8 +11,8 @@ use two_node_ha_disk::atomic;
 use two_node_ha_node::Paths;
 use two_node_ha_render::{corosync, multipath, witness};
 
+use super::reader::Reader;
 use super::rendered::{self, secret};
-use crate::tasks::Reader;
 
 /// The file for multipathd.
 pub const MULTIPATH: &str = "/etc/multipath/conf.d/two-node-ha.conf";

@@ -10,6 +10,7 @@ pub mod file;
 pub mod forwarder;
 pub mod found;
 pub mod offline_volume;
+pub mod reader;
 pub mod rendered;
 pub mod saved_cib;
 pub mod swap;

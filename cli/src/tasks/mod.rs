@@ -31,7 +31,7 @@ pub use nodes::{HERE, NodeInterface, Nodes, Pending, THERE};
 pub use overwrite::Overwrite;
 pub use protocol::{Answer, Ask, Task};
 pub use readdressing::{KEPT_SETTINGS, Readdressing};
-pub use reload::{Reader, Readiness, Reload};
+pub use reload::{Readiness, Reload};
 #[cfg(test)]
 pub use state::fresh;
 pub use state::{Cluster, Configuration, NodeState};

@@ -2,32 +2,21 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_config::{Config, PATH};
-use two_node_ha_disk::{atomic, remove_file_if_there};
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::{live, quorum};
-use two_node_ha_node::Paths;
 use two_node_ha_render::corosync;
 use two_node_ha_render::drbd::Generation;
 
 use super::local::Node;
 use super::volume::has_disk;
 use crate::setup::file::{self, State};
+use crate::setup::reader::Reader;
 use crate::setup::rendered::{self, secret};
-
-/// A program whose file has to be the same on both nodes before either reads it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Reader {
-    Corosync,
-    Drbd,
-}
 
 /// One task. Each is answered with the [`Readiness`] after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,36 +43,6 @@ pub struct Readiness {
     pub is_connected: bool,
 }
 
-impl fmt::Display for Reader {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(match self {
-            Self::Corosync => "Corosync",
-            Self::Drbd => "DRBD",
-        })
-    }
-}
-
-impl Reader {
-    /// The mark ends with the boot, at which the program reads its file anyway.
-    fn locate_mark(self, paths: &Paths) -> PathBuf {
-        paths.run().join(format!("unread-by-{self}").to_lowercase())
-    }
-
-    /// Those that run with an earlier file.
-    pub fn list_unread(paths: &Paths) -> BTreeSet<Self> {
-        [Self::Corosync, Self::Drbd]
-            .into_iter()
-            .filter(|reader| reader.locate_mark(paths).exists())
-            .collect()
-    }
-
-    /// Call this before the file is written, so that an interruption loses no reload.
-    pub fn mark_unread(self, paths: &Paths) -> Result<(), String> {
-        let mark = self.locate_mark(paths);
-        atomic::replace(&mark, b"").map_err(|error| format!("writing {}: {error}", mark.display()))
-    }
-}
-
 impl Node<'_> {
     pub(super) fn reload(&self, reload: Reload) -> Result<Readiness, String> {
         let before = self.read_readiness()?;
@@ -108,11 +67,7 @@ impl Node<'_> {
                     }
                 }
             }
-            Reload::Finish(reader) => {
-                let mark = reader.locate_mark(self.paths);
-                remove_file_if_there(&mark)
-                    .map_err(|error| format!("removing {}: {error}", mark.display()))?;
-            }
+            Reload::Finish(reader) => reader.mark_read(self.paths)?,
         }
         self.read_readiness()
     }
@@ -224,6 +179,7 @@ fn find_fixed_change(config: &Config, running: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use two_node_ha_command::scripted::Scripted;
+    use two_node_ha_node::Paths;
     use two_node_ha_planner::world::{TOML, config};
 
     use super::*;
@@ -231,7 +187,7 @@ mod tests {
     fn describe_drbd(disk: &str, connection: &str) -> String {
         format!(
             "exists resource name:r0 role:Secondary suspended:no\n\
-             exists connection name:r0 conn-name:peer connection:{connection} role:Unknown\n\
+             exists connection name:r0 peer-node-id:0 conn-name:peer connection:{connection} role:Unknown\n\
              exists device name:r0 volume:0 minor:0 disk:{disk}\nexists -\n"
         )
     }
@@ -239,6 +195,7 @@ mod tests {
     /// Returns the answer and the programs that were run.
     fn reload(paths: &Paths, drbd: &str, task: Reload) -> (Result<Readiness, String>, String) {
         let runner = Scripted::new()
+            .file("/sys/module/drbd/version", "8.4.11")
             .answer("drbdsetup", 0, drbd)
             .answer("corosync-", 0, "")
             .answer("drbdadm", 0, "");

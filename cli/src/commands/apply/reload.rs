@@ -6,7 +6,8 @@ use std::time::Duration;
 use two_node_ha_config::PATH;
 use two_node_ha_host::wait;
 
-use crate::tasks::{Answer, HERE, Nodes, Reader, Readiness, Reload, THERE, Task};
+use crate::setup::reader::Reader;
+use crate::tasks::{Answer, HERE, Nodes, Readiness, Reload, THERE, Task};
 use crate::waiting::waiting_for;
 
 /// How long DRBD may take to connect again.

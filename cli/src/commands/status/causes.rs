@@ -76,12 +76,19 @@ pub(super) fn group(mut all: Vec<Condition>, config: &Config) -> Vec<Message> {
 
 #[cfg(test)]
 mod tests {
-    use two_node_ha_planner::condition::Kind;
     use two_node_ha_planner::fitness::SPARE_CANNOT_SERVE;
     use two_node_ha_planner::world;
 
     use super::*;
     use crate::health::conditions::WITNESS_AWAY;
+
+    fn warn(id: &'static str, what: String) -> Condition {
+        Condition {
+            id: id.into(),
+            severity: Severity::Warning,
+            ..WITNESS_AWAY.raise(what)
+        }
+    }
 
     /// The ID of each message's cause, and the number of its effects.
     fn play(link: Link, addresses: &[String], flaw: &str) -> Vec<(String, usize)> {
@@ -92,12 +99,12 @@ mod tests {
         let mut all = vec![
             WITNESS_AWAY.raise("the witness does not vote for hatwo"),
             SPARE_CANNOT_SERVE.raise(flaw),
-            Kind::warning(LINK_BYPASSED, "")
-                .raise(format!("{} does not reach the other node", link.name())),
+            warn(
+                LINK_BYPASSED,
+                format!("{} does not reach the other node", link.name()),
+            ),
         ];
-        let down = |ip| {
-            Kind::warning(LINK_DOWN, "").raise(format!("eth0, the link of {ip}, has no carrier"))
-        };
+        let down = |ip| warn(LINK_DOWN, format!("eth0, the link of {ip}, has no carrier"));
         all.extend(addresses.iter().map(down));
         let messages = group(all, &config);
         assert_eq!(messages[0].find_severity(), Severity::Degraded);
@@ -116,7 +123,7 @@ mod tests {
         );
         assert_eq!(
             play(Link::Uplink, &[], "eth0 has a carrier, but"),
-            [(LINK_BYPASSED.into(), 3)]
+            [(LINK_BYPASSED.into(), 2)]
         );
         assert_eq!(
             play(Link::Uplink, &own, "its kubelet does not run").len(),

@@ -8,7 +8,7 @@ use crate::{agent, form, progress, witness};
 use anyhow::{Context as _, Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
-    name: "refreshed-offline",
+    name: "snap-offline",
     proves: "one command refreshes the snap on both nodes from a file under writes, and refuses a damaged file and an unknown signer before any change",
     run,
 };
