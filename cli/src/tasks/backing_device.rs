@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use two_node_ha_config::{Backing, Volume};
 use two_node_ha_copies::Generation;
 use two_node_ha_disk::{effects, find_data, growing};
+use two_node_ha_drbd as drbd;
 use two_node_ha_node::Paths;
 
 /// Bytes that are read at either end of a device: every file system and volume manager leaves a signature there.
@@ -265,6 +266,12 @@ fn kind(file: &File) -> io::Result<Content> {
     } else {
         Content::Data("data of an unknown kind".into())
     })
+}
+
+/// Whether DRBD has the backing device attached.
+pub(super) fn has_disk(resource: &drbd::Resource) -> bool {
+    let mut volumes = resource.volumes.iter();
+    volumes.any(|volume| volume.disk != drbd::DiskState::Diskless)
 }
 
 #[cfg(test)]

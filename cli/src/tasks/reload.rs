@@ -12,8 +12,8 @@ use two_node_ha_host::{live, quorum};
 use two_node_ha_render::corosync;
 use two_node_ha_render::drbd::Generation;
 
+use super::backing_device::has_disk;
 use super::local::Node;
-use super::volume::has_disk;
 use crate::setup::file::{self, State};
 use crate::setup::reader::Reader;
 use crate::setup::rendered::{self, secret};

@@ -11,7 +11,7 @@ use two_node_ha_disk::{effects, remove_file_if_there, rename_new};
 use two_node_ha_drbd as drbd;
 use two_node_ha_host::live;
 
-use super::backing_device::zero_both_ends;
+use super::backing_device::{has_disk, zero_both_ends};
 use super::local::{Node, part};
 use super::{Answer, BackingDevice, Content};
 use crate::setup::file::{self, State};
@@ -170,11 +170,6 @@ impl Node<'_> {
             ),
         }
     }
-}
-
-pub(super) fn has_disk(resource: &drbd::Resource) -> bool {
-    let mut volumes = resource.volumes.iter();
-    volumes.any(|volume| volume.disk != drbd::DiskState::Diskless)
 }
 
 /// Creates a fully allocated, zero-filled file that only root can access.
