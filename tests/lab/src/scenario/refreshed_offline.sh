@@ -1,11 +1,13 @@
 # shellcheck shell=sh disable=SC2154
 # On a node: makes of the lab's snap what `snap download` saves, signed by a new key. Prints that key's identifier.
 cd /root || exit
-export HOME=/root
+export SNAP_GNUPG_HOME=/root/gnupg
 mksquashfs /usr/lib/two-node-ha-lab/snap new.snap -quiet -no-progress -noI -noD -noF -all-root >&2
-mkdir -p .snap
-mkdir -m 0700 .snap/gnupg
-gpg --homedir .snap/gnupg --quiet --batch --passphrase '' --quick-generate-key default rsa4096 sign never
+mkdir -m 0700 "$SNAP_GNUPG_HOME"
+# The date is the one that snapd gives each key.
+printf '%s\n' %no-protection 'Key-Type: RSA' 'Key-Length: 4096' 'Name-Real: default' 'Creation-Date: 2016-01-01' |
+    gpg --homedir "$SNAP_GNUPG_HOME" --batch --gen-key
+gpg --homedir "$SNAP_GNUPG_HOME" --batch --list-secret-keys --with-colons >&2
 key=$(snap keys | awk '$1 == "default" { print $2 }')
 digest=$(snap info --verbose ./new.snap | awk '$1 == "sha3-384:" { print $2 }')
 
