@@ -4,7 +4,7 @@ use super::administrator::expect_refusal;
 use super::clients::Clients;
 use super::{COMMAND, SETTLE, Scenario, Stage, refreshed};
 use crate::cluster::NODES;
-use crate::{agent, form, progress, witness};
+use crate::{agent, form, progress};
 use anyhow::{Context as _, Result, ensure};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -21,7 +21,6 @@ fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;
     let (voter, snap) = (agent::voter(lab, SETTLE)?, lab.datastore().snap());
     let key = progress::step("packing and signing the snap", || {
-        witness::install_packages(lab, &stage.plan, voter, &["gpg", "gpg-agent"])?;
         let script = format!(
             "name={snap} revision={REVISION}\n{}",
             include_str!("refreshed_offline.sh")

@@ -4,10 +4,9 @@ cd /root || exit
 export SNAP_GNUPG_HOME=/root/gnupg
 mksquashfs /usr/lib/two-node-ha-lab/snap new.snap -quiet -no-progress -noI -noD -noF -all-root >&2
 mkdir -m 0700 "$SNAP_GNUPG_HOME"
-# The date is the one that snapd gives each key.
-printf '%s\n' %no-protection 'Key-Type: RSA' 'Key-Length: 4096' 'Name-Real: default' 'Creation-Date: 2016-01-01' |
-    gpg --homedir "$SNAP_GNUPG_HOME" --batch --gen-key
-gpg --homedir "$SNAP_GNUPG_HOME" --batch --list-secret-keys --with-colons >&2
+# `snap sign` uses gpg1, which comes with snapd. The date is the one that snapd gives each key.
+printf '%s\n' 'Key-Type: RSA' 'Key-Length: 4096' 'Name-Real: default' 'Creation-Date: 2016-01-01' |
+    gpg1 --homedir "$SNAP_GNUPG_HOME" --batch --gen-key
 key=$(snap keys | awk '$1 == "default" { print $2 }')
 digest=$(snap info --verbose ./new.snap | awk '$1 == "sha3-384:" { print $2 }')
 
