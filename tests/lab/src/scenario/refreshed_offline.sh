@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154
-# On a node: makes of the lab's snap what `snap download` saves, signed by a new key. Prints that key's identifier.
+# On a node: makes of the lab's snap what `snap download` saves, signed by a new key.
 cd /root || exit
 export SNAP_GNUPG_HOME=/root/gnupg
 mksquashfs /usr/lib/two-node-ha-lab/snap new.snap -quiet -no-progress -noI -noD -noF -all-root >&2
@@ -7,19 +7,15 @@ mkdir -m 0700 "$SNAP_GNUPG_HOME"
 # `snap sign` uses gpg1, which comes with snapd. The date is the one that snapd gives each key.
 printf '%s\n' 'Key-Type: RSA' 'Key-Length: 4096' 'Name-Real: default' 'Creation-Date: 2016-01-01' |
     gpg1 --homedir "$SNAP_GNUPG_HOME" --batch --gen-key
-key=$(snap keys | awk '$1 == "default" { print $2 }')
 digest=$(snap info --verbose ./new.snap | awk '$1 == "sha3-384:" { print $2 }')
 
 sign() { # TYPE FIELDS
     printf '{"type": "%s", "authority-id": "canonical", %s}' "$1" "$2" | snap sign
 }
 both="\"snap-id\": \"$(printf %032d 1)\", \"timestamp\": \"$(date --utc +%FT%TZ)\""
-sign account-key "\"account-id\": \"canonical\", \"name\": \"lab\", \"public-key-sha3-384\": \"$key\",
-    \"since\": \"2020-01-01T00:00:00Z\", \"body\": \"$(snap export-key | sed -z 's/\n$//; s/\n/\\n/g')\"" >signer
 {
     sign snap-declaration "$both, \"series\": \"16\", \"snap-name\": \"$name\", \"publisher-id\": \"canonical\""
     echo
     sign snap-revision "$both, \"snap-sha3-384\": \"$digest\", \"snap-size\": \"$(stat -c %s new.snap)\",
-        \"snap-revision\": \"$revision\", \"developer-id\": \"canonical\""
+        \"snap-revision\": \"4400\", \"developer-id\": \"canonical\""
 } >new.assert
-echo "$key"
