@@ -113,7 +113,6 @@ pub fn try_play(lab: &Lab, options: &[&str]) -> Result<(bool, String)> {
         .env("ANSIBLE_LOG_PATH", desk.join("log"))
         .env("ANSIBLE_SSH_ARGS", ssh)
         .env("ANSIBLE_PIPELINING", "true")
-        .env("ANSIBLE_DISPLAY_SKIPPED_HOSTS", "false")
         .env("LC_ALL", "C.UTF-8");
     let output = progress::step(&format!("ansible-playbook {}", options.join(" ")), || {
         net::inside(lab.status()?.supervisor, || {
