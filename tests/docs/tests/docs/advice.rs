@@ -67,7 +67,14 @@ fn a_join_is_given_what_it_does_not_take_from_the_cluster() {
 fn a_new_machine_gets_the_same_patch_version() {
     require_in_entry(
         "A node cannot leave or join Kubernetes",
-        &["patch version", "snap known", "--assert", "--file"],
+        &[
+            "patch version",
+            "snap known",
+            "--assert",
+            "--file",
+            "snap ack",
+            "snap install",
+        ],
     );
 }
 
