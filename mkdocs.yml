@@ -33,6 +33,7 @@ nav:
       - docs/guides/monitoring.md
       - docs/guides/ansible.md
       - docs/guides/offline.md
+      - docs/guides/three-nodes.md
       - docs/from-the-guide.md
   - Reference:
       - docs/man/two-node-ha.8.md

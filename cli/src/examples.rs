@@ -43,6 +43,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("backup --restic init", "Create the restic repository, once"),
     ("claims list", "See how full each PersistentVolumeClaim is"),
     ("claims import shop/data-db-0", "Move the claim data-db-0 of the namespace shop onto the storage"),
+    ("claims export shop/data-db-0 --class longhorn", "Move that claim to a new volume of the class longhorn"),
     ("snapshots take shop/data-db-0 --name before-upgrade", "Take a snapshot of one claim"),
     ("snapshots list", "See the snapshots, and their room"),
     ("snapshots rollback before-upgrade", "Give its claims those files again"),

@@ -86,6 +86,21 @@ pub fn check(entries: &[Entry], root: &str) -> Vec<Condition> {
     found.into_iter().flatten().collect()
 }
 
+pub fn check_exports(survey: &Survey) -> Option<Condition> {
+    let all = survey.list_exporting();
+    let (claim, staging) = all.first()?;
+    let command = format!("two-node-ha claims export {}", claim.full_name());
+    raise_for(
+        Kind::warning("export-unfinished", "The export has not finished"),
+        "an export is under way, or was interrupted",
+        &Vec::from_iter(all.iter().map(|(claim, _)| claim.full_name())),
+        &printable(&format!(
+            "`{command} --class {}` goes on, and `{command} --cancel` gives it up",
+            staging.class
+        )),
+    )
+}
+
 pub fn check_unreplicated(survey: &Survey, storage: &Storage) -> Option<Condition> {
     let claims = survey.list_unreplicated(Some(storage));
     let (namespace, name) = claims.first()?.split_once('/')?;

@@ -79,6 +79,7 @@ impl Provisioner<'_> {
             &directories.damaged,
             "",
         ));
+        conditions.extend(conditions::check_exports(survey));
         conditions.extend(conditions::check_unreplicated(survey, self.storage));
         conditions.extend(self.keep(&view).check(&listed.damaged));
         let usage = Usage {

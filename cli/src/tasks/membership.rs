@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use two_node_ha_command::succeed;
 use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
+use two_node_ha_host::snap::membership::k8s::shield;
 use two_node_ha_host::snap::membership::{self, Here, JoinSettings, SNAP};
 use two_node_ha_host::snap::{self, members};
 use two_node_ha_host::{holder, lock, wait};
@@ -87,13 +88,19 @@ impl Node<'_> {
             .map_err(|other| format!("{other} is joining it already"))?;
         let here = self.here()?;
         if members::own_address(self.paths, self.config) != Some(here.node.address) {
+            super::readdressing::prepare_join(self.paths, self.config)?;
             membership::of(self.config).join(here, token, settings)?;
         }
         // The snap syncs neither the certificates nor the arguments that it has written.
         self.run("sync", &[])
     }
 
+    pub(super) fn shield_containerd(&self) -> Result<(), String> {
+        shield::raise(self.paths, self.config).map_err(|error| error.to_string())
+    }
+
     pub(super) fn restore_files(&self, files: &KeptFiles) -> Result<(), String> {
+        shield::lower(self.paths, self.config).map_err(|error| error.to_string())?;
         match files
             .restore_overwritten(self.paths)
             .map_err(|error| error.to_string())?

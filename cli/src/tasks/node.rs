@@ -68,6 +68,7 @@ impl Node<'_> {
             Task::WriteMissing(files) => {
                 files.write_missing(paths).map_err(|why| why.to_string())?
             }
+            Task::ShieldContainerd => self.shield_containerd()?,
             Task::KeepSettings => readdressing::keep_settings(paths, config)?,
             Task::Look => return self.look().map(|found| Answer::State(Box::new(found))),
             Task::Files => self.files()?,

@@ -106,6 +106,8 @@ pub enum Task {
     RevokeToken(String),
     /// Keep a copy of the arguments of the snap's services.
     KeepSettings,
+    /// Keep the node's removal from deleting containerd's images and configuration.
+    ShieldContainerd,
     /// Return the settings with which this node would join again.
     OwnSettings,
     /// Join the Kubernetes cluster.
@@ -113,7 +115,7 @@ pub enum Task {
         token: String,
         settings: JoinSettings,
     },
-    /// Put back those of these files that a join has overwritten.
+    /// Undo [`Self::ShieldContainerd`], and put back those of these files that a join has overwritten.
     RestoreFiles(KeptFiles),
     /// Write those of these files that do not exist, for root alone.
     WriteMissing(KeptFiles),

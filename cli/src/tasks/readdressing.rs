@@ -5,6 +5,8 @@ use two_node_ha_command::Interrupt;
 use two_node_ha_config::Config;
 use two_node_ha_disk::{effects, remove_file_if_there, tree};
 use two_node_ha_host::snap::membership::JoinSettings;
+use two_node_ha_host::snap::membership::k8s::join_options::put_files_back;
+use two_node_ha_host::snap::membership::k8s::shield;
 use two_node_ha_host::store::Record;
 use two_node_ha_kube::node::Labelling;
 use two_node_ha_node::Paths;
@@ -33,6 +35,17 @@ pub(super) fn keep_settings(paths: &Paths, config: &Config) -> Result<(), String
     tree::remove_if_there(&to).map_err(|error| format!("removing {KEPT_SETTINGS}: {error}"))?;
     let copied = tree::copy(&from, &to, &Interrupt::default(), &mut |_| {});
     copied.map(drop).map_err(|error| error.to_string())
+}
+
+/// Before the node that is being moved joins again.
+pub(super) fn prepare_join(paths: &Paths, config: &Config) -> Result<(), String> {
+    let is_moved =
+        |record: Readdressing| config.this_node().is_some_and(|me| me.name == record.node);
+    if !Readdressing::of(paths)?.is_some_and(is_moved) {
+        return Ok(());
+    }
+    shield::raise(paths, config).map_err(|error| error.to_string())?;
+    put_files_back(paths, config, KEPT_SETTINGS.as_ref()).map_err(|error| error.to_string())
 }
 
 impl Versioned for Readdressing {

@@ -87,15 +87,21 @@ impl ClaimPods<'_> {
         self.start(claim, if others.is_empty() { ending } else { others })
     }
 
-    fn wait(
+    pub fn wait(
         self,
         what: &'static str,
         is_over: impl Fn() -> Result<bool, ApiError>,
     ) -> Result<(), Error> {
+        (self.wait_for(what, || Ok(is_over()?.then_some(())))?).ok_or(Error::Late(what))
+    }
+
+    /// `None` if the time is over.
+    pub fn wait_for<T>(
+        self,
+        what: &'static str,
+        mut look: impl FnMut() -> Result<Option<T>, ApiError>,
+    ) -> Result<Option<T>, ApiError> {
         let _waiting = waiting_for(what);
-        wait::until(wait::deadline(self.within), PAUSE, || {
-            retried(&is_over).map(|is| is.then_some(()))
-        })?
-        .ok_or(Error::Late(what))
+        wait::until(wait::deadline(self.within), PAUSE, || retried(&mut look))
     }
 }

@@ -137,7 +137,7 @@ fn change<T: Default>(
     retried(|| node::find(&node::list(api)?, node).map_or_else(|| Ok(T::default()), &change))
 }
 
-pub fn retried<T>(request: impl Fn() -> Result<T, ApiError>) -> Result<T, ApiError> {
+pub fn retried<T>(mut request: impl FnMut() -> Result<T, ApiError>) -> Result<T, ApiError> {
     let _waiting = waiting_for("Kubernetes' API");
     let answer = wait::until(wait::deadline(API_TIMEOUT), PAUSE, || match request() {
         Err(error) if matches!(error.status, None | Some(409 | 429 | 500..)) => Ok(None),

@@ -42,8 +42,8 @@ impl Missing {
 }
 
 /// Before a drain: waits until the other node has the images of this node's pods with claims, of any storage class. With
-/// `is_wiped` those of all its pods that move, because the node is about to lose what may be their only copy.
-pub fn wait_before_drain(site: &Site, node: &Node, is_wiped: bool) -> Result<(), Missing> {
+/// `is_leaving` those of all its pods that move, because the node is about to leave Kubernetes.
+pub fn wait_before_drain(site: &Site, node: &Node, is_leaving: bool) -> Result<(), Missing> {
     let other = if node.name == site.me.name {
         &site.peer
     } else {
@@ -56,7 +56,7 @@ pub fn wait_before_drain(site: &Site, node: &Node, is_wiped: bool) -> Result<(),
     else {
         return Ok(());
     };
-    Images::of_drained(&survey, node, other, is_wiped).wait_until_on(site, other)
+    Images::of_drained(&survey, node, other, is_leaving).wait_until_on(site, other)
 }
 
 /// The images of some pods, each with one of those pods, and whether that runs.
@@ -133,9 +133,9 @@ impl Images {
         Self(all)
     }
 
-    fn of_drained(survey: &Survey, from: &Node, to: &Node, is_wiped: bool) -> Self {
+    fn of_drained(survey: &Survey, from: &Node, to: &Node, is_leaving: bool) -> Self {
         let movable = survey.list_movable(from, to).into_iter();
-        Self::of(movable.filter(|pod| is_wiped || pod.list_claims().next().is_some()))
+        Self::of(movable.filter(|pod| is_leaving || pod.list_claims().next().is_some()))
     }
 
     /// Asks both nodes' containerd itself, since an agent learns of a change only after some seconds.
@@ -357,7 +357,8 @@ mod tests {
             Survey::read_with_pods(&api).unwrap(),
             two_node_ha_planner::world::config().nodes,
         );
-        let count = |from, to, is_wiped| Images::of_drained(&survey, from, to, is_wiped).0.len();
+        let count =
+            |from, to, is_leaving| Images::of_drained(&survey, from, to, is_leaving).0.len();
         assert_eq!(
             [
                 count(&one, &two, false),

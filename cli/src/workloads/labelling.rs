@@ -1,4 +1,4 @@
-//! Carries the labels and taints of a Node over to the one that its kubelet registers after a new join.
+//! Carries the labels, annotations and taints of a Node over to the one that its kubelet registers after a new join.
 
 use std::time::Duration;
 
@@ -12,8 +12,10 @@ use crate::waiting::waiting_for;
 
 /// `None` if Kubernetes has no such Node.
 pub fn read(api: &dyn Api, node: &Node) -> Result<Option<Labelling>, String> {
-    let all = retried(|| node::list(api))?;
-    Ok(node::find(&all, node).map(NodeObject::labelling))
+    let read = |object: &NodeObject| object.read_labelling(api);
+    Ok(retried(|| {
+        node::find(&node::list(api)?, node).map(read).transpose()
+    })?)
 }
 
 /// Waits for the API server, which may be starting, and for the Node. Then adds what that lacks.
@@ -39,7 +41,7 @@ pub fn restore(
     })?;
     done.ok_or_else(|| {
         format!(
-            "{} has not got its labels and taints back: {why}",
+            "{} has not got its labels, annotations and taints back: {why}",
             node.name
         )
     })
@@ -71,16 +73,19 @@ mod tests {
             "node.kubernetes.io/not-ready",
         ]
         .map(|key| json!({"key": key, "effect": "NoSchedule"}));
-        let old = with(
+        let mut old = with(
             json!({"rack": "left", "kernel": "old"}),
             json!([theirs, both, cordoned]),
         );
+        old.nodes[0]["metadata"]["annotations"] =
+            json!({"owner": "shop", "driver": "old", "k8sd.io/version": "old"});
         let saved = read(&old, hatwo).unwrap().unwrap();
         assert!(restore(&ScriptedApi::default(), hatwo, &saved, Duration::ZERO).is_err());
-        let new = with(json!({"kernel": "new"}), json!([starting, both]));
+        let mut new = with(json!({"kernel": "new"}), json!([starting, both]));
+        new.nodes[0]["metadata"]["annotations"] = json!({"driver": "new"});
         restore(&new, hatwo, &saved, Duration::ZERO).unwrap();
         let patch = json!({
-            "metadata": {"resourceVersion": "7", "labels": {"rack": "left"}},
+            "metadata": {"resourceVersion": "7", "labels": {"rack": "left"}, "annotations": {"owner": "shop"}},
             "spec": {"taints": [starting, both, theirs]},
         });
         assert_eq!(

@@ -11,7 +11,7 @@ use std::io::Read;
 use crate::file::{self, Contents};
 use crate::keys::{Cursor, Entry, KeyStore, VOLUMES, is_of_this_cluster};
 use crate::objects::{self, Head, field, fields, find, text};
-use crate::restore::is_replaced_by_import;
+use crate::restore::is_exchanged;
 use crate::{Error, Weight};
 
 /// What becomes of an object of the backup.
@@ -229,7 +229,7 @@ pub fn plan(backup: impl Read, namespace: &str, cluster: Cluster<'_>) -> Result<
             && text(&one.value, &[2, 5]) == Some("Delete");
         one.fate = match present.keys.contains(&one.key) {
             true => Fate::Exists,
-            false if is_replaced_by_import(&one.key, &one.value, None, cluster.directories) => {
+            false if is_exchanged(&one.key, &one.value, None, cluster.directories) => {
                 Fate::LeftOut(
                     "the storage has newer data of its claim: `two-node-ha claims import`",
                 )

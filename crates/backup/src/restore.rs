@@ -107,8 +107,7 @@ fn differences(
         delete(&mut cursor, |key| key < &wanted.key[..], &mut each)?;
         let there = cursor.next_if(|key| key == wanted.key)?;
         let is_right = |there: &Entry| there.value == wanted.value && there.lasts();
-        let is_older =
-            is_replaced_by_import(&wanted.key, &wanted.value, there.as_ref(), directories);
+        let is_older = is_exchanged(&wanted.key, &wanted.value, there.as_ref(), directories);
         if there.as_ref().is_some_and(is_right) || is_of_this_cluster(&wanted.key) || is_older {
             return Ok(());
         }
@@ -122,23 +121,21 @@ fn differences(
     Ok(contents)
 }
 
-/// Whether this is a PersistentVolume whose claim has since been imported onto the storage, under the same name. Its pods would
-/// start on the old data. So the present volume stays; if there is none, the claim waits for `claims import`.
-pub(crate) fn is_replaced_by_import(
+/// Whether this is a PersistentVolume whose claim has since been imported or exported, and has another of the same name. Its
+/// pods would start on the old data. So the present volume stays; if there is none, an imported claim waits for `claims import`.
+pub(crate) fn is_exchanged(
     key: &[u8],
     value: &[u8],
     there: Option<&Entry>,
     directories: &[String],
 ) -> bool {
-    let name = key
-        .strip_prefix(VOLUMES)
-        .filter(|_| is_on_storage(value) == Some(false));
-    name.is_some_and(|name| match there {
+    let found = (key.strip_prefix(VOLUMES)).and_then(|name| Some((name, is_on_storage(value)?)));
+    found.is_some_and(|(name, was_on_storage)| match there {
         Some(now) => {
-            is_on_storage(&now.value) == Some(true)
+            is_on_storage(&now.value) == Some(!was_on_storage)
                 && read_claim_uid(&now.value) == read_claim_uid(value)
         }
-        None => directories.iter().any(|one| one.as_bytes() == name),
+        None => !was_on_storage && directories.iter().any(|one| one.as_bytes() == name),
     })
 }
 

@@ -129,6 +129,25 @@ pub fn ensure(api: &dyn Api, storage: &Storage) -> Result<Classes, String> {
     Ok(classes)
 }
 
+/// The names of the other provisioners' classes.
+pub fn list_foreign(api: &dyn Api) -> Result<Vec<String>, ApiError> {
+    let all: Vec<Value> = api::list(api, CLASSES)?;
+    let foreign = all.iter().filter(|one| one["provisioner"] != PROVISIONER);
+    Ok(foreign.map(|one| text(&one["metadata"]["name"])).collect())
+}
+
+/// Makes ours an ordinary class, so that no new claim waits for a provisioner that is gone. It stays, because Kubernetes
+/// lets a claim that names it grow only while it exists.
+pub fn resign_default(api: &dyn Api) -> Result<(), ApiError> {
+    let mut ours: Vec<Value> = api::list(api, CLASSES)?;
+    ours.retain(|one| one["provisioner"] == PROVISIONER && is_marked(one));
+    let patch = json!({"metadata": {"annotations": {DEFAULT: "false", DEFAULT_BETA: null, APPLIED: "false"}}});
+    ours.iter().try_for_each(|one| {
+        let path = format!("{CLASSES}/{}", text(&one["metadata"]["name"]));
+        api.change(Method::PATCH, &path, &patch)
+    })
+}
+
 pub struct DefaultClass {
     pub name: String,
     pub is_ours: bool,
@@ -201,6 +220,20 @@ mod tests {
             "false"
         );
         assert_eq!(apply("false", &[("nfs", "2021")]), "stays");
+    }
+
+    #[test]
+    fn only_our_class_resigns_as_the_default() {
+        let class = |name, provisioner| json!({"provisioner": provisioner, "metadata": {"name": name, "annotations": {DEFAULT: "true"}}});
+        let api = ScriptedApi {
+            classes: vec![class("nfs", "nfs"), class("ours", PROVISIONER)],
+            ..ScriptedApi::default()
+        };
+        resign_default(&api).unwrap();
+        let [(request, patch)] = &api.changes.take()[..] else {
+            panic!()
+        };
+        assert!(request.ends_with("/ours") && !is_marked(patch));
     }
 
     #[test]

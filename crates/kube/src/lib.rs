@@ -27,6 +27,7 @@ pub mod scripted;
 #[cfg(any(test, feature = "testing"))]
 pub mod served;
 pub mod source;
+pub mod staging;
 pub mod stakes;
 pub mod survey;
 pub mod token;

@@ -10,7 +10,7 @@ use two_node_ha_planner::printable::printable;
 use two_node_ha_planner::workloads::{KubeNode, Taint};
 
 use super::api::{self, Api, ApiError};
-use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready};
+use super::metadata::{CORDONED, Condition, MARKED, Metadata, is_ready, text};
 
 pub(super) const NODES: &str = "/api/v1/nodes";
 
@@ -60,12 +60,28 @@ pub(super) struct NodeStatus {
     node_info: Value,
 }
 
-/// The labels and taints of a Node, without the taints by which Kubernetes and Cilium tell of its state.
+/// The labels, annotations and taints of a Node, without those by which Kubernetes and the network tell of its state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Labelling {
     labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    annotations: BTreeMap<String, String>,
     taints: Vec<Value>,
 }
+
+/// The beginnings of the annotations that belong to one registration of a node.
+const OF_A_REGISTRATION: [&str; 10] = [
+    "alpha.kubernetes.io/",
+    "csi.volume.kubernetes.io/",
+    "flannel.alpha.coreos.com/",
+    "io.cilium.network.",
+    "k8sd.io/",
+    "network.cilium.io/",
+    "node.alpha.kubernetes.io/",
+    "projectcalico.org/IP",
+    "two-node-ha/",
+    "volumes.kubernetes.io/",
+];
 
 pub fn list(api: &dyn Api) -> Result<Vec<NodeObject>, ApiError> {
     api::list(api, NODES)
@@ -340,7 +356,22 @@ impl NodeObject {
         self.patch(api, json!({"labels": {key: wanted}}), json!({}))
     }
 
-    pub fn labelling(&self) -> Labelling {
+    /// The object itself has only our own.
+    fn read_annotations(&self, api: &dyn Api) -> Result<BTreeMap<String, String>, ApiError> {
+        let all: Vec<Value> = api::list(api, NODES)?;
+        let own = all
+            .iter()
+            .find(|one| one["metadata"]["name"] == self.name());
+        let notes = own.and_then(|own| own["metadata"]["annotations"].as_object());
+        let notes = notes.into_iter().flatten();
+        Ok(notes
+            .map(|(key, value)| (key.clone(), text(value)))
+            .collect())
+    }
+
+    pub fn read_labelling(&self, api: &dyn Api) -> Result<Labelling, ApiError> {
+        let mut annotations = self.read_annotations(api)?;
+        annotations.retain(|key, _| !OF_A_REGISTRATION.iter().any(|own| key.starts_with(own)));
         let mut taints = self.spec.taints.clone();
         taints.retain(|taint| {
             let key = taint["key"].as_str().unwrap_or_default();
@@ -348,13 +379,14 @@ impl NodeObject {
                 .iter()
                 .any(|own| key.starts_with(own))
         });
-        Labelling {
+        Ok(Labelling {
             labels: self.metadata.labels.clone(),
+            annotations,
             taints,
-        }
+        })
     }
 
-    /// Adds the labels and taints that the node lacks.
+    /// Adds the labels, annotations and taints that the node lacks.
     pub fn label(&self, api: &dyn Api, saved: &Labelling) -> Result<(), ApiError> {
         let (mut labels, mut taints) = (saved.labels.clone(), self.spec.taints.clone());
         labels.retain(|key, _| {
@@ -366,7 +398,13 @@ impl NodeObject {
             !self.spec.taints.iter().any(is_same)
         };
         taints.extend(saved.taints.iter().filter(lacks).cloned());
-        self.patch(api, json!({"labels": labels}), json!({"taints": taints}))
+        let (mut annotations, present) = (saved.annotations.clone(), self.read_annotations(api)?);
+        annotations.retain(|key, _| !present.contains_key(key));
+        self.patch(
+            api,
+            json!({"labels": labels, "annotations": annotations}),
+            json!({"taints": taints}),
+        )
     }
 
     fn patch(&self, api: &dyn Api, mut metadata: Value, spec: Value) -> Result<(), ApiError> {

@@ -1,5 +1,5 @@
-//! The PersistentVolume that an import replaces. It is saved under another name first: that object is the import's only
-//! record, and later the way to have the old data deleted.
+//! The PersistentVolume that an import or an export replaces. It is saved under another name first. That object is an
+//! import's only record, and later the way to have the old data deleted.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -12,6 +12,8 @@ use super::metadata::{each, text};
 const RAWFILE: &str = "rawfile.csi.openebs.io";
 const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";
 const NODE: &str = "two-node-ha/import-node";
+const POLICY: &str = "persistentVolumeReclaimPolicy";
+pub const RETAIN: &str = "Retain";
 
 /// Where the files are on their node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,15 +22,36 @@ pub enum Place {
     Path(String),
     /// A file with a file system.
     Image(String),
+    /// A directory on the storage, which may be empty.
+    Claim(String),
+}
+
+impl Place {
+    pub fn path(&self) -> &str {
+        let (Self::Path(path) | Self::Image(path) | Self::Claim(path)) = self;
+        path
+    }
 }
 
 /// The whole object.
 #[derive(Debug, Clone)]
 pub struct Source(Value);
 
-/// The name under which a claim's old volume is saved.
-pub fn name_saved(claim: &Claim) -> String {
-    format!("imported-{}", claim.uid)
+/// Onto the storage, or off it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Import,
+    Export,
+}
+
+impl Direction {
+    /// The name under which a claim's old volume is saved.
+    pub fn name_saved(self, claim: &Claim) -> String {
+        match self {
+            Self::Import => format!("imported-{}", claim.uid),
+            Self::Export => format!("exported-{}", claim.uid),
+        }
+    }
 }
 
 impl Source {
@@ -76,9 +99,15 @@ impl Source {
     }
 
     /// Saves it as a released volume, with the node that has its files.
-    pub fn save(&self, api: &dyn Api, claim: &Claim, node: &str) -> Result<(), ApiError> {
-        remove(api, &name_saved(claim))?;
-        let mut saved = self.copy(&name_saved(claim), claim);
+    pub fn save(
+        &self,
+        api: &dyn Api,
+        name: &str,
+        claim: &Claim,
+        node: &str,
+    ) -> Result<(), ApiError> {
+        remove(api, name)?;
+        let mut saved = self.copy(name, claim);
         saved["spec"]["claimRef"]["uid"] = "imported".into();
         saved["metadata"]["annotations"][NODE] = node.into();
         api.change(Method::POST, VOLUMES, &saved)
@@ -87,6 +116,35 @@ impl Source {
     /// Makes a saved volume the claim's own again.
     pub fn put_back(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
         api.change(Method::POST, VOLUMES, &self.copy(&claim.volume, claim))
+    }
+
+    /// Gives the claim a volume like this one of another claim, which has the same data. A directory without an affinity
+    /// has that data only on `node`.
+    pub fn hand_over(
+        &self,
+        api: &dyn Api,
+        claim: &Claim,
+        policy: &str,
+        node: &str,
+    ) -> Result<(), ApiError> {
+        let mut new = self.copy(&claim.volume, claim);
+        let spec = &mut new["spec"];
+        spec[POLICY] = policy.into();
+        if !spec["hostPath"].is_null() && spec["nodeAffinity"].is_null() {
+            let there =
+                json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
+            spec["nodeAffinity"] =
+                json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [there]}]}});
+        }
+        api.change(Method::POST, VOLUMES, &new)
+    }
+
+    pub fn class(&self) -> String {
+        text(&self.0["spec"]["storageClassName"])
+    }
+
+    pub fn policy(&self) -> String {
+        text(&self.0["spec"][POLICY])
     }
 
     /// Creates a removed volume as it was.
@@ -104,9 +162,14 @@ impl Source {
         notes.remove(NODE);
         let mut copy = json!({"metadata": {"name": name, "labels": self.0["metadata"]["labels"], "annotations": notes}, "spec": self.0["spec"]});
         copy["spec"]["claimRef"] = reference(claim);
-        copy["spec"]["persistentVolumeReclaimPolicy"] = "Retain".into();
+        copy["spec"][POLICY] = RETAIN.into();
         copy
     }
+}
+
+pub fn set_policy(api: &dyn Api, name: &str, policy: &str) -> Result<(), ApiError> {
+    let patch = json!({"spec": {POLICY: policy}});
+    api.change(Method::PATCH, &format!("{VOLUMES}/{name}"), &patch)
 }
 
 /// Removes the object of a volume, also of a bound one, so that no provisioner deletes its data.
@@ -118,7 +181,7 @@ pub fn remove(api: &dyn Api, name: &str) -> Result<(), ApiError> {
     api.change(
         Method::PATCH,
         &path,
-        &json!({"metadata": {"uid": uid}, "spec": {"persistentVolumeReclaimPolicy": "Retain"}}),
+        &json!({"metadata": {"uid": uid}, "spec": {POLICY: RETAIN}}),
     )?;
     api.change(
         Method::DELETE,

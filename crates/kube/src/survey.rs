@@ -11,6 +11,7 @@ use super::claim;
 use super::claim_user::{self, ClaimUser};
 use super::fit::{self, Obstacle, Target};
 use super::node::{self, NodeObject};
+use super::staging::find_exported_uid;
 
 pub struct Survey {
     pub nodes: Vec<NodeObject>,
@@ -98,8 +99,24 @@ impl Survey {
                     .is_none_or(|root| volume.directory(root).is_none())
         };
         self.list_bound()
-            .filter(|(claim, volume)| !claim.is_scratch && is_local(volume))
+            .filter(|(claim, volume)| {
+                !claim.is_scratch && find_exported_uid(claim).is_none() && is_local(volume)
+            })
             .collect()
+    }
+
+    /// The staging claim of this one's unfinished export.
+    pub fn find_staging(&self, claim: &Claim) -> Option<&Claim> {
+        (self.claims.iter()).find(|one| {
+            one.namespace == claim.namespace && find_exported_uid(one) == Some(&claim.uid)
+        })
+    }
+
+    /// Each claim whose export is unfinished, with its staging claim.
+    pub fn list_exporting(&self) -> Vec<(&Claim, &Claim)> {
+        let by_uid: BTreeMap<_, _> = self.claims.iter().map(|one| (&*one.uid, one)).collect();
+        let staging = self.claims.iter().filter(|one| !one.is_terminating);
+        Vec::from_iter(staging.filter_map(|one| Some((*by_uid.get(find_exported_uid(one)?)?, one))))
     }
 
     /// The full names of those that a pod has, and that nobody has accepted as such.

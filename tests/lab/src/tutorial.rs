@@ -15,13 +15,19 @@ pub struct Block {
 
 /// The tested blocks of the step with this number.
 pub fn list_blocks(step: u32) -> Vec<Block> {
-    let mut sections = PAGE.split("\n## ");
+    read_blocks(PAGE, step)
+}
+
+/// The same of any page. Its `hathree` is the third machine.
+pub fn read_blocks(page: &'static str, step: u32) -> Vec<Block> {
+    let mut sections = page.split("\n## ");
     let section = sections.find(|text| text.starts_with(&format!("{step}. ")));
     let read = |text: &'static str| {
         let (header, rest) = text.split_once('\n')?;
-        let node = NODES
-            .into_iter()
-            .find(|node| header == format!("# On {node}"))?;
+        let node = match header.strip_prefix("# On ")? {
+            "hathree" => Node::Witness,
+            name => NODES.into_iter().find(|node| node.name() == name)?,
+        };
         let (script, rest) = rest.split_once("```\n")?;
         let output = rest.strip_prefix("\n```text\n").unwrap_or_default();
         let output = output.split("```").next()?;

@@ -64,6 +64,12 @@ pub fn install(lab: &Lab, plan: &up::Plan) -> Result<()> {
 
 /// Switches the third machine on with a new disk, and does not wait for it.
 pub fn boot_new(lab: &Lab, plan: &up::Plan) -> Result<()> {
+    give_new_disk(lab, plan)?;
+    lab.boot(Node::Witness, &BOOT)
+}
+
+/// Leaves the third machine off.
+pub fn give_new_disk(lab: &Lab, plan: &up::Plan) -> Result<()> {
     let (places, name) = (lab.places(), Node::Witness.name());
     lab.cut(Node::Witness)?;
     let bin = places.host_dir(name).join("bin");
@@ -72,8 +78,7 @@ pub fn boot_new(lab: &Lab, plan: &up::Plan) -> Result<()> {
     up::copy_disk(
         &up::images(places, plan)?.1,
         &places.node(name).join("disk.img"),
-    )?;
-    lab.boot(Node::Witness, &BOOT)
+    )
 }
 
 /// Installs what a node needs for a witness.

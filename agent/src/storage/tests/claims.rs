@@ -274,6 +274,27 @@ fn a_claim_in_use_on_a_nodes_own_disk_is_a_condition_until_it_is_annotated() {
 }
 
 #[test]
+fn an_unfinished_export_is_one_condition_with_its_command() {
+    let site = Site::new();
+    let mut api = site.api();
+    for name in ["db", "exporting-db"] {
+        api.add_with_volume(
+            pod(name, "haone", ""),
+            json!({"hostPath": {"path": "/srv"}}),
+        );
+    }
+    api.pods.retain(|pod| pod["metadata"]["name"] != "db");
+    api.claims.last_mut().unwrap()["spec"]["storageClassName"] = "san".into();
+    let all = site.turn(&api).unwrap().conditions;
+    let advice = expect_raised("export-unfinished", &all).advice();
+    assert!(
+        advice.contains("claims export shop/db --class san"),
+        "{advice}"
+    );
+    assert!(all.iter().all(|one| !one.what.contains("exporting-db")));
+}
+
+#[test]
 fn a_new_claim_has_the_group_of_its_pod_before_it_has_a_volume_and_a_reader_changes_nothing() {
     use std::os::unix::fs::MetadataExt as _;
     let site = Site::new();

@@ -19,7 +19,7 @@ const PASSES: usize = 5;
 
 pub struct Copy<'a> {
     pub source: Source<'a>,
-    target: PathBuf,
+    pub target: PathBuf,
     /// The files whose holes are worth keeping from the start.
     sparse: Vec<Entry>,
     has_holes: bool,

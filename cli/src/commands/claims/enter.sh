@@ -1,7 +1,7 @@
 #!/bin/sh
 # Runs a program in the top directory of a volume, which it can only read. It needs a mount namespace of its own.
 #
-#   enter.sh path|image PLACE live|stopped PROGRAM...
+#   enter.sh path|image|claim PLACE live|stopped PROGRAM...
 set -eu
 kind=$1 place=$2 pods=$3
 shift 3
@@ -33,5 +33,5 @@ attach() {
 attach || { sleep 1; attach; }
 cd "$top"
 mount -o remount,bind,ro "$top"
-[ -n "$(find . -mindepth 1 -print -quit)" ] || fail "$place is empty. Mount its disk, or create a new claim in place of an import"
+[ "$kind" = claim ] || [ -n "$(find . -mindepth 1 -print -quit)" ] || fail "$place is empty. Mount its disk, or create a new claim in place of an import"
 exec "$@"

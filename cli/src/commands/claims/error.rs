@@ -1,4 +1,4 @@
-//! Why an import has not succeeded.
+//! Why an import or an export has not succeeded.
 
 use two_node_ha_kube::ApiError;
 
@@ -17,7 +17,7 @@ pub enum Error {
     Program { doing: String, why: String },
     #[error(transparent)]
     Tree(#[from] two_node_ha_trees::Error),
-    #[error("the copy has filled its room on the storage. Give it more with --size")]
+    #[error("the copy has filled its room. Give it more with --size")]
     Full,
     #[error("no pod has the source mounted any more")]
     Unmounted,
@@ -30,9 +30,13 @@ pub enum Error {
     #[error(
         "{0}\nThe claim has its old volume. The same command goes on with the copy, and with --cancel deletes it"
     )]
-    NotImported(Box<Error>),
+    NotExchanged(Box<Error>),
     #[error(
         "{0}\nTHE CLAIM MAY HAVE NO VOLUME NOW, and its pods wait. No data is lost: run the same command again, or with --cancel"
     )]
     Stopped(Box<Error>),
+}
+
+pub fn refuse<T>(why: impl Into<String>) -> Result<T, Error> {
+    Err(Error::Refused(why.into()))
 }

@@ -4,6 +4,8 @@ mod chore;
 mod copy;
 mod describe;
 mod error;
+mod exchange;
+mod export;
 mod import;
 mod list;
 mod rsync;
@@ -14,8 +16,13 @@ mod tests;
 
 use std::time::Duration;
 
-use two_node_ha_config::VolumeKind;
+use two_node_ha_config::{Storage, VolumeKind};
+use two_node_ha_host::containerd::Containerd;
+use two_node_ha_host::release::containers;
+use two_node_ha_kube::source::Direction;
 use two_node_ha_planner::claims::Chore;
+use two_node_ha_planner::claims::listing::Entry;
+use two_node_ha_protocol::storage::ClaimsOrder;
 
 use super::pair::{Options, selected_node};
 use super::snapshots::Session;
@@ -24,6 +31,9 @@ use crate::failure::Failure;
 use crate::health::picture_of;
 use crate::pair;
 use crate::site::Site;
+use error::Error;
+use exchange::Exchange;
+use export::Export;
 use situation::Import;
 
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -42,6 +52,11 @@ pub enum Command {
     /// for the rest, and compares. The claim keeps its name, and the old data is not deleted. Run it on the voter, and
     /// again if it is interrupted.
     Import(ImportArgs),
+    /// Move a PersistentVolumeClaim from the storage to a new volume of another StorageClass
+    ///
+    /// It copies while the application runs, restarts its pods for the rest, and compares. The claim keeps its name, and
+    /// the old data is not deleted. Run it on the voter, and again if it is interrupted.
+    Export(ExportArgs),
     /// Clone a claim, apply a pod's group to it, or take the snapshot that is due, for the agent
     #[command(hide = true)]
     Chore {
@@ -93,10 +108,38 @@ pub struct ImportArgs {
     selection: Selection,
 }
 
+#[derive(Debug, Clone, clap::Args)]
+pub struct ExportArgs {
+    /// The claim; its namespace is `default` unless one is given
+    #[arg(value_name = "[NAMESPACE/]NAME")]
+    claim: String,
+    /// The StorageClass of the new volume
+    #[arg(long, value_name = "CLASS", required_unless_present = "cancel")]
+    class: Option<String>,
+    /// Give the new volume at least this size, such as 20GiB
+    #[arg(long, value_name = "SIZE", value_parser = two_node_ha_config::parse_size)]
+    size: Option<u64>,
+    /// Give an unfinished export up: the claim gets its old volume back
+    #[arg(long, conflicts_with_all = ["class", "size"])]
+    cancel: bool,
+    /// Show the plan, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask
+    #[arg(long)]
+    yes: bool,
+    /// How long the new volume may take to be mounted, and the pods to end and to run again
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u64,
+    #[command(flatten)]
+    selection: Selection,
+}
+
 pub fn run(command: &Command) -> Result<(), Failure> {
     match command {
         Command::List { json, selection } => list::run(&site(selection)?, *json),
         Command::Import(args) => import(args),
+        Command::Export(args) => export(&site(&args.selection)?, args),
         Command::Chore { chore, selection } => {
             chore::run(&Session::open(&site(selection)?)?, chore)
         }
@@ -117,28 +160,78 @@ fn is_served_here(site: &Site) -> Result<bool, Failure> {
     }
 }
 
-fn import(args: &ImportArgs) -> Result<(), Failure> {
-    let this = selected_node(&args.selection)?;
-    let site = &this.site;
-    let (true, Some(storage)) = (is_served_here(site)?, &site.config.storage) else {
-        return Err(format!(
+fn require_storage(site: &Site) -> Result<&Storage, Failure> {
+    match (is_served_here(site)?, &site.config.storage) {
+        (true, Some(storage)) => Ok(storage),
+        _ => Err(format!(
             "nothing was done: {} has the storage mounted. Run this there",
             site.peer.name
         )
-        .into());
+        .into()),
+    }
+}
+
+fn ask_agent(site: &Site, order: ClaimsOrder) -> Result<Vec<Entry>, Error> {
+    (site.agent().list_claims(order)).map_err(|why| Error::Agent(why.to_string()))
+}
+
+fn export(site: &Site, args: &ExportArgs) -> Result<(), Failure> {
+    let storage = require_storage(site)?;
+    let find_image = || {
+        let settings = Containerd::find(&site.runner, &site.config, &site.paths)
+            .and_then(|containerd| containerd.read_settings())
+            .map_err(|why| why.to_string());
+        let image = settings.and_then(|own| own.sandbox.ok_or("containerd names none".into()));
+        image
+            .map(|name| name.to_string())
+            .map_err(|why| Error::Program {
+                doing: "looking for the image of the pods' sandbox".into(),
+                why,
+            })
     };
+    let export = Export {
+        exchange: Exchange {
+            direction: Direction::Export,
+            typed: &args.claim,
+            yes: args.yes,
+            dry_run: args.dry_run,
+            api: &*site.kube()?,
+            order: &|order| ask_agent(site, order),
+            within: Duration::from_secs(args.timeout),
+        },
+        voter: &site.me,
+        storage,
+        args,
+        program: std::env::current_exe().map_err(Failure::of)?,
+        find_image: &find_image,
+        find_mount: &|pod, path| {
+            containers::find_directory(&site.paths.at("/proc".as_ref()), pod, path)
+        },
+    };
+    let _lock = pair::lock_and_ask_peer(site)?;
+    (args.class.as_ref())
+        .map_or_else(|| export.cancel(), |class| export.run(class))
+        .map_err(Failure::of)
+}
+
+fn import(args: &ImportArgs) -> Result<(), Failure> {
+    let this = selected_node(&args.selection)?;
+    let site = &this.site;
+    let storage = require_storage(site)?;
     let import = Import {
+        exchange: Exchange {
+            direction: Direction::Import,
+            typed: &args.claim,
+            yes: args.options.yes,
+            dry_run: args.options.dry_run,
+            api: &*site.kube()?,
+            order: &|order| ask_agent(site, order),
+            within: Duration::from_secs(args.timeout),
+        },
         site,
         storage,
         args,
         program: std::env::current_exe().map_err(Failure::of)?,
-        api: &*site.kube()?,
-        order: &|order| {
-            site.agent()
-                .list_claims(order)
-                .map_err(|why| error::Error::Agent(why.to_string()))
-        },
-        within: Duration::from_secs(args.timeout),
     };
     if !args.cancel && import.needs_peer().map_err(Failure::of)? {
         let pair = this.log_in(args.options.ssh.as_deref())?;

@@ -1,4 +1,4 @@
-//! Has rsync copy the volume that is imported.
+//! Has rsync copy the volume that is imported or exported.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read as _, Write as _};

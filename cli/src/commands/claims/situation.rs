@@ -2,96 +2,51 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
 use two_node_ha_config::{Node, Storage};
-use two_node_ha_kube::source::{Place, Source, name_saved};
-use two_node_ha_kube::survey::Survey;
-use two_node_ha_kube::{Api, node};
-use two_node_ha_planner::claims::Claim;
+use two_node_ha_kube::node;
+use two_node_ha_kube::source::{Place, Source};
 use two_node_ha_planner::claims::import::{View, Way, decide};
-use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_protocol::storage::ClaimsOrder;
 
 use super::ImportArgs;
-use super::error::Error;
+use super::error::{Error, refuse};
+use super::exchange::{Exchange, Situation};
 use crate::site::Site;
-use crate::workloads::drain::retried;
 
 pub struct Import<'a> {
+    pub exchange: Exchange<'a>,
     pub site: &'a Site,
     pub storage: &'a Storage,
     pub args: &'a ImportArgs,
     /// The path of two-node-ha on this node.
     pub program: std::path::PathBuf,
-    pub api: &'a dyn Api,
-    /// Asks this node's agent.
-    pub order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
-    pub within: Duration,
-}
-
-pub struct Situation {
-    pub survey: Survey,
-    pub claim: Claim,
-    /// The volume that the claim names.
-    pub volume: Option<Source>,
-    /// Its old volume, as an earlier run has saved it.
-    pub saved: Option<Source>,
-}
-
-fn refuse<T>(why: String) -> Result<T, Error> {
-    Err(Error::Refused(why))
 }
 
 impl Import<'_> {
-    pub fn name_claim(&self) -> String {
-        let typed = &self.args.claim;
-        if typed.contains('/') {
-            typed.clone()
-        } else {
-            format!("default/{typed}")
-        }
-    }
-
-    /// `None` if there is no such claim.
-    pub fn look(&self) -> Result<Option<Situation>, Error> {
-        let (survey, name) = (retried(|| Survey::read(self.api))?, self.name_claim());
-        let Some(claim) = survey
-            .claims
-            .iter()
-            .find(|one| one.full_name() == name)
-            .cloned()
-        else {
-            return Ok(None);
-        };
-        let read = |name: &str| {
-            if name.is_empty() {
-                Ok(None)
-            } else {
-                retried(|| Source::read(self.api, name))
-            }
-        };
-        Ok(Some(Situation {
-            volume: read(&claim.volume)?,
-            saved: read(&name_saved(&claim))?,
-            claim,
-            survey,
-        }))
-    }
-
     pub fn decide(&self) -> Result<(Situation, Way), Error> {
-        let Some(now) = self.look()?.filter(|now| !now.claim.is_terminating) else {
+        let Some(now) = self
+            .exchange
+            .look()?
+            .filter(|now| !now.claim.is_terminating)
+        else {
             return refuse(format!(
                 "the claim {} does not exist, or is being deleted: see `kubectl get pvc -A`. For data that has lost its claim, \
                  install the application first: its new claim waits for this command",
-                self.name_claim()
+                self.exchange.name_claim()
             ));
         };
+        if now.survey.find_staging(&now.claim).is_some() {
+            return refuse(format!(
+                "an export of {} has not finished: see `two-node-ha status`",
+                now.claim.full_name()
+            ));
+        }
         let way = decide(&View {
             claim: &now.claim,
             has_volume: now.volume.is_some(),
             has_saved_source: now.saved.is_some(),
-            entries: &(self.order)(ClaimsOrder::Look)?,
+            entries: &(self.exchange.order)(ClaimsOrder::Look)?,
             adopt: self.args.adopt.as_deref(),
         })
         .map_err(Error::Refused)?;
@@ -109,26 +64,7 @@ impl Import<'_> {
     fn check_pods(&self, now: &Situation) -> Result<(), Error> {
         let Situation { survey, claim, .. } = now;
         let (pods, me) = (survey.list_users([claim]), &self.site.me);
-        if claim.is_scratch {
-            return refuse("the claim ends with its pod. Name the storage's class in the pod's template instead".into());
-        } else if !survey
-            .volumes
-            .iter()
-            .any(|one| one.name == claim.volume && one.claim_uid == claim.uid)
-        {
-            return refuse(format!(
-                "{} is not bound to the claim: see `kubectl describe pvc`",
-                claim.volume
-            ));
-        } else if let Some(pod) = pods
-            .iter()
-            .find(|pod| pod.replaced_by().is_none() && !pod.is_terminating())
-        {
-            return refuse(format!(
-                "no controller would start the pod {} on the voter. Delete it first, and create it again afterwards",
-                pod.name()
-            ));
-        }
+        now.require_restartable()?;
         survey.find_obstacle(&pods, me, Some(&claim.volume)).map_or(Ok(()), |why| {
             refuse(format!("its pods could not run on {}: {why}. {}; or move the voter to their node first", me.name, why.advise(&me.name)))
         })
@@ -141,7 +77,7 @@ impl Import<'_> {
             now.volume.as_ref().or(now.saved.as_ref()),
         );
         let Some(place) = source
-            .map(|one| one.locate(self.api))
+            .map(|one| one.locate(self.exchange.api))
             .transpose()?
             .flatten()
         else {
@@ -149,7 +85,7 @@ impl Import<'_> {
                 "{name} is no rawfile, hostPath or local volume with a file system. Make a new claim, and copy in a pod that has both"
             ));
         };
-        let (Place::Path(path) | Place::Image(path)) = &place;
+        let path = place.path();
         let overlaps = |other: &Path| other.starts_with(path) || Path::new(path).starts_with(other);
         if self
             .site
@@ -207,8 +143,7 @@ impl Import<'_> {
             .find(|one| hosts.iter().all(|host| is_named(one, host)))
         {
             _ if hosts.is_empty() => refuse(
-                "neither the volume nor a pod says which node has the files. Name it with --from"
-                    .into(),
+                "neither the volume nor a pod says which node has the files. Name it with --from",
             ),
             Some(node) => Ok(node),
             None => refuse(format!(

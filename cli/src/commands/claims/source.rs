@@ -1,4 +1,4 @@
-//! Runs programs in the top directory of the volume that is imported, on either node.
+//! Runs programs in the top directory of the volume that is copied, on either node.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -34,8 +34,7 @@ pub struct Source<'a> {
 
 impl Source<'_> {
     pub fn show(&self) -> String {
-        let (Place::Path(path) | Place::Image(path)) = self.place;
-        format!("{} on {}", printable(path), self.node)
+        format!("{} on {}", printable(self.place.path()), self.node)
     }
 
     /// The description of its files, with the digests of those whose stamps are not `known`, if that is given.
@@ -66,6 +65,7 @@ impl Source<'_> {
         let (kind, path) = match self.place {
             Place::Path(path) => ("path", path),
             Place::Image(path) => ("image", path),
+            Place::Claim(path) => ("claim", path),
         };
         let pods = if self.is_live { "live" } else { "stopped" };
         let script = include_str!("enter.sh");

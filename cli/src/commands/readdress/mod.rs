@@ -226,6 +226,7 @@ impl Work<'_> {
     fn leave(&self, which: usize) -> Result<(), String> {
         let nodes = self.pair.nodes();
         nodes.ask(which, &Task::AwaitSnap)?;
+        nodes.ask(which, &Task::ShieldContainerd)?;
         nodes.ask(1 - which, &Task::RemovePeer)?;
         let left = wait::until(wait::deadline(SOON), Duration::from_secs(1), || {
             Ok::<_, String>((!nodes.state(which)?.member).then_some(()))

@@ -21,7 +21,7 @@ pub enum Step {
     Links,
     /// Join it to Kubernetes.
     Join,
-    /// Give its Node the labels and taints back, wait for the spare, and remove the record.
+    /// Give its Node the labels, annotations and taints back, wait for the spare, and remove the record.
     Finish,
 }
 
@@ -172,7 +172,7 @@ fn steps(
     if joins {
         step(
             Step::Leave,
-            "remove it from Kubernetes; it loses its container images and its Node's annotations",
+            "remove it from Kubernetes; its container images stay",
         );
     }
     let changes: Vec<_> = pending
@@ -202,7 +202,7 @@ fn steps(
     }
     step(
         Step::Finish,
-        "see to its labels and taints, and wait until it can take over",
+        "see to its labels, annotations and taints, and wait until it can take over",
     );
     steps
 }

@@ -17,6 +17,7 @@ use two_node_ha_host::links;
 use two_node_ha_host::store::Record as _;
 use two_node_ha_host::systemctl;
 use two_node_ha_host::wait;
+use two_node_ha_kube::{Api, class};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::Epoch;
 
@@ -31,6 +32,7 @@ use crate::setup::{dated, file};
 use crate::site::Site;
 use crate::waiting::waiting_for;
 use crate::witness;
+use crate::workloads::drain::{clean_both, retried};
 use part::Part;
 use services::Services;
 
@@ -94,8 +96,8 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
     describe(site, part, joins);
     if let Some(storage) = &config.storage {
         outln!(
-            "Pods with claims on the storage stop with the voter. Their data stays in {}, which `purge` leaves alone: see \
-             two-node-ha-storage(7).",
+            "Pods with claims on the storage stop with the voter. Their data stays in {}, which `purge` leaves alone. To keep \
+             them running, first `two-node-ha claims export` for each claim: see two-node-ha-storage(7).",
             storage.volume.backing.path().display()
         );
     }
@@ -139,7 +141,13 @@ pub(super) fn go(args: &Args, this: &ThisNode) -> Result<(), Failure> {
         );
     }
     if part == Part::Voter {
-        crate::workloads::drain::clean_both(site, |_| Some(false));
+        clean_both(site, |_| Some(false));
+        let resign = |api: Box<dyn Api>| Ok(retried(|| class::resign_default(&*api))?);
+        if let Some(Err(why)) = (config.storage.as_ref()).map(|_| site.kube().and_then(resign)) {
+            errln!(
+                "warning: the storage's class may still be the default, and new claims would wait: {why}. See `kubectl get storageclass`"
+            );
+        }
     }
     outln!("{}", left(config, &kept));
     Ok(())
@@ -158,7 +166,7 @@ fn describe(site: &Site, part: Part, joins: bool) {
         Part::Unmoved => "Its databases have not moved, and stay where they are.",
     };
     outln!(
-        "{} is taken out of two-node-ha: Pacemaker, Corosync and DRBD are stopped and stay off, and the snap's services restart. {databases}",
+        "{} is taken out of two-node-ha: Pacemaker, Corosync and DRBD are stopped and stay off, and the databases restart. {databases}",
         site.me.name
     );
 }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use two_node_ha_config::Database;
 use two_node_ha_drbd::{isolation, query};
 use two_node_ha_host::containerd::Containerd;
 use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
@@ -23,6 +24,14 @@ impl Services<'_> {
     /// Stops the cluster, DRBD, the agent and the snap's services. Pacemaker goes first, so that the agent stops a
     /// voter as in a failover, without a handover.
     pub(super) fn stop(&self) -> Result<(), String> {
+        self.systemctl(&["stop", DRAIN_UNIT, HALT_UNIT, "two-node-ha-*.timer"], &[])?;
+        let mut units = self.of_the_snap()?;
+        if self.site.config.k8s.datastore() == Database::Etcd {
+            // The others reach etcd by its port, and use no state directory. An API server takes long to start.
+            let databases = datastore_units(&self.site.config);
+            units.retain(|unit| databases.contains(unit));
+        }
+        units.reverse();
         outln!("stopping Pacemaker and Corosync");
         self.systemctl(
             &["disable", "--now", "pacemaker.service", "corosync.service"],
@@ -36,7 +45,7 @@ impl Services<'_> {
                 self.nodes.run(HERE, &down, COMMAND)?;
             }
         }
-        outln!("stopping the agent and the snap's services");
+        outln!("stopping the agent and the databases");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
         if self.site.me.cable_address.is_some() {
             if let Err(error) = two_node_ha_host::detour::end(&self.site.runner) {
@@ -58,18 +67,7 @@ impl Services<'_> {
                 errln!("warning: {error}. A reboot removes that rule");
             }
         }
-        self.systemctl(
-            &[
-                "stop",
-                FORWARDER_UNIT,
-                DRAIN_UNIT,
-                HALT_UNIT,
-                "two-node-ha-*.timer",
-            ],
-            &[],
-        )?;
-        let mut units = self.of_the_snap()?;
-        units.reverse();
+        self.systemctl(&["stop", FORWARDER_UNIT], &[])?;
         if !units.is_empty() {
             repeat_if_canceled(|| self.systemctl(&["stop"], &units))?;
         }
@@ -80,6 +78,9 @@ impl Services<'_> {
     pub(super) fn start(&self) -> Result<(), String> {
         outln!("starting the snap's services");
         self.systemctl(&["daemon-reload"], &[])?;
+        // Every client waits for this one. Should it fail, the start of all reports that.
+        let datastore = [self.site.config.k8s.datastore_unit()];
+        let _ = self.systemctl(&["start", "--no-block"], &datastore);
         let (mut units, replaced) = (
             self.of_the_snap()?,
             find_replaced_proxy(&self.site.paths, &self.site.config),

@@ -286,6 +286,15 @@ fn a_backup_from_before_an_import_never_gives_the_claim_its_old_volume() {
 }
 
 #[test]
+fn a_backup_from_before_an_export_leaves_the_claim_its_new_volume() {
+    let [then, now] =
+        [true, false].map(|is| keyed([("persistentvolumes/db", volume("Claim-1", is))]));
+    let (store, file) = (Store::of(&now), backup(&Store::of(&then)).unwrap());
+    restore(&file[..], &store, &[], &mut |_| Ok(())).unwrap();
+    assert_eq!(store.values(), now);
+}
+
+#[test]
 fn a_restore_ends_before_a_batch_that_has_no_room() {
     let then =
         Values::from_iter((0..1100).map(|number| (format!("/registry/{number}").into(), vec![1])));

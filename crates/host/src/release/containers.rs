@@ -1,7 +1,7 @@
 //! Ends containers of Kubernetes by signals, where no kubelet can be asked to.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -77,6 +77,19 @@ pub(super) fn end_some(
     })
 }
 
+/// Where this node reaches a directory that a container of the pod with this uid has.
+pub fn find_directory(proc: &Path, uid: &str, directory: &str) -> Option<PathBuf> {
+    let processes = fs::read_dir(proc).ok()?.flatten().map(|entry| entry.path());
+    let mut own = processes.filter(|process| {
+        let groups = fs::read_to_string(process.join("cgroup")).unwrap_or_default();
+        super::find_pod(&groups).is_some_and(|pod| pod == uid)
+    });
+    own.find_map(|process| {
+        let path = process.join(format!("root{directory}"));
+        path.symlink_metadata().ok()?.is_dir().then_some(path)
+    })
+}
+
 /// The processes of this node's pods.
 pub(super) fn list_processes(proc: &Path) -> Result<Vec<i32>, Error> {
     list(proc, Place::Pod)
@@ -123,6 +136,19 @@ pub(super) mod tests {
         )
         .unwrap();
         fs::write(directory.join("cgroup"), format!("0::{group}\n")).unwrap();
+    }
+
+    #[test]
+    fn a_directory_is_found_only_in_the_pod_that_is_meant() {
+        let proc = tempfile::tempdir().unwrap();
+        let uids = ["1", "2"].map(|digit| format!("00000000-0000-0000-0000-00000000000{digit}"));
+        for (pid, uid) in (1..).zip([&uids[0], &uids[1]]) {
+            start(proc.path(), pid, &format!("/kubepods/pod{uid}/c"));
+        }
+        let directory = proc.path().join("2/root/copy");
+        fs::create_dir_all(&directory).unwrap();
+        let found = uids.map(|uid| find_directory(proc.path(), &uid, "/copy"));
+        assert_eq!(found, [None, Some(directory)]);
     }
 
     /// Process 1 ends by SIGTERM, 2 by SIGKILL, and no other one at all. Process 4 is not meant.

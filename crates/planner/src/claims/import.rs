@@ -69,7 +69,7 @@ pub fn decide(view: &View<'_>) -> Result<Way, String> {
         (None, _) if claim.volume.is_empty() => Err(format!("{name} has no volume yet. Create it with the storage's class instead")),
         (None, [one]) if view.adopt.is_some() || !view.has_volume && *one == claim.volume => Ok(Way::Replace((*one).into())),
         (None, [one]) => Err(format!(
-            "the storage has data of {name} already. After a restore that is the newer; after a failed import, the older. `--adopt {one}` gives the claim \
+            "the storage has data of {name} already. After a restore that is the newer; after an export or a failed import, the older. `--adopt {one}` gives the claim \
              that data. To copy anew, delete the directory {one} on the storage first")),
         (None, []) if view.has_volume || view.has_saved_source => Ok(Way::Copy),
         (None, []) => Err(format!("the PersistentVolume {} of {name} does not exist. Create it again", claim.volume)),

@@ -5,6 +5,7 @@
 
 mod access;
 pub mod backup;
+pub mod export;
 pub mod import;
 pub mod listing;
 pub mod snapshots;

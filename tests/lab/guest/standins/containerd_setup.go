@@ -17,6 +17,10 @@ func containerdConfigDir() string {
 	return filepath.Join(noted(baseDirectoryFile, "/"), "etc/containerd")
 }
 
+func containerdRootDir() string {
+	return filepath.Join(noted(baseDirectoryFile, "/"), "var/lib/containerd")
+}
+
 // setUpContainerd writes containerd's configuration over any that is there, and returns its arguments. Up to 1.35, k8sd
 // appends a directory of its own to the option containerd-base-dir.
 func setUpContainerd() (map[string]string, error) {

@@ -127,7 +127,7 @@ func onPreRemove(ctx context.Context, _ state.State, _ bool) error {
 			log.Printf("failed to clean up containers: %v", err)
 		}
 	}
-	for _, dir := range []string{k8sDqliteStateDir, etcdDir, snapArgs, containerdState, containerdConfigDir()} {
+	for _, dir := range []string{k8sDqliteStateDir, etcdDir, snapArgs, containerdState, containerdConfigDir(), containerdRootDir()} {
 		if err := os.RemoveAll(dir); err != nil {
 			log.Printf("failed to clean up %s: %v", dir, err)
 		}

@@ -86,9 +86,13 @@ impl Clerk {
 
     /// Returns the number of committed rows, and those that the voter's server lacks.
     pub fn count(self, lab: &Lab) -> Result<(usize, Vec<String>)> {
-        let (rows, store, voter) = (self.rows(), self.1, agent::voter(lab, SETTLE)?);
+        self.count_on(lab, agent::voter(lab, SETTLE)?)
+    }
+
+    fn count_on(self, lab: &Lab, node: Node) -> Result<(usize, Vec<String>)> {
+        let (rows, store) = (self.rows(), self.1);
         drop(self);
-        let there = until("all rows", || store.query(lab, voter, store.spell_list()))?;
+        let there = until("all rows", || store.query(lab, node, store.spell_list()))?;
         let there: BTreeSet<_> = there.into_iter().collect();
         Ok((
             rows.len(),
@@ -101,7 +105,12 @@ impl Clerk {
 
     /// Fails if a row is lost, or if two servers have run. Returns the number of rows.
     pub fn finish(self, lab: &Lab) -> Result<usize> {
-        let (rows, lost) = self.count(lab)?;
+        self.finish_on(lab, agent::voter(lab, SETTLE)?)
+    }
+
+    /// The same for a server that is on this node.
+    pub fn finish_on(self, lab: &Lab, node: Node) -> Result<usize> {
+        let (rows, lost) = self.count_on(lab, node)?;
         ensure!(lost.is_empty(), "committed rows are lost: {lost:?}");
         super::ran_once(lab)?;
         eprintln!("none of {rows} committed rows is lost");

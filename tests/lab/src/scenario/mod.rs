@@ -36,6 +36,7 @@ mod fenced_late;
 mod fencing;
 mod fencing_fails;
 mod first_start;
+mod fleet;
 mod forgiven;
 mod forwarder_killed;
 mod full_disk;
@@ -125,6 +126,7 @@ mod storage_transfer;
 mod storage_upkeep;
 mod stranger;
 mod stubborn;
+mod three_nodes;
 mod tutorial;
 pub mod two_outlets;
 mod typo;
@@ -188,7 +190,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 212] = [
+pub static SCENARIOS: [Scenario; 214] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -316,6 +318,7 @@ pub static SCENARIOS: [Scenario; 212] = [
     upgraded::SCENARIO,
     removed::AGAIN,
     removed::SCENARIO,
+    three_nodes::SCENARIO,
     last_one::SCENARIO,
     lvm_copies::SCENARIO,
     sick::SNAPSHOT,
@@ -344,6 +347,7 @@ pub static SCENARIOS: [Scenario; 212] = [
     overheard::WIRETAP,
     overheard::REPLACEMENT,
     notified::SCENARIO,
+    fleet::SCENARIO,
     joined_anew::SCENARIO,
     boot_delay::SCENARIO,
     shutdown_order::SCENARIO,
@@ -410,7 +414,8 @@ pub static SCENARIOS: [Scenario; 212] = [
 
 /// After which nothing can be compared, or was before by the scenario itself. After every other one
 /// both copies of the volume are compared: whatever was cut, nothing may differ.
-const COMPARES_NOTHING: [&str; 10] = [
+const COMPARES_NOTHING: [&str; 11] = [
+    three_nodes::SCENARIO.name,
     sick::ROOM.name,
     nothing_left::SCENARIO.name,
     removed::SCENARIO.name,

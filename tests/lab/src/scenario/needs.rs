@@ -47,6 +47,9 @@ impl Scenario {
         {
             return Some("it needs --witness, for the third machine".to_owned());
         }
+        if self.name == super::three_nodes::SCENARIO.name && snap.witness {
+            return Some("it needs the third machine as a node".to_owned());
+        }
         if self.name.starts_with("storage-") {
             return (!snap.storage).then(|| "it needs --storage".to_owned());
         }
@@ -94,6 +97,8 @@ const ONLY_ON: &[(&str, &[Datastore])] = &[
     (left_behind::SCENARIO.name, DQLITE),
     (dead_watches::SCENARIO.name, DQLITE),
     (cilium_waits::SCENARIO.name, &[Datastore::Etcd]),
+    (super::three_nodes::SCENARIO.name, &[Datastore::Etcd]),
+    (super::fleet::SCENARIO.name, K8S_SNAP),
     (grown::FULL.name, &[Datastore::Etcd]),
     (older_etcd::SCENARIO.name, &[Datastore::Etcd]),
     (cannot_take_over::SCENARIO.name, &[Datastore::Etcd]),

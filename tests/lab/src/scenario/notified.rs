@@ -14,13 +14,13 @@ pub const SCENARIO: Scenario = Scenario {
     run,
 };
 
-const ENTRY: &str = "A certificate expires";
+pub(super) const ENTRY: &str = "A certificate expires";
 const SETTINGS: &str = r#"[notify]
 command = '{ echo "SENT $SEVERITY"; cat; } >>/run/messages'
 after = "0s"
 interval = "1min""#;
 const CERTIFICATE: &str = "/short.crt";
-const SHORT: &[u8] =
+pub(super) const SHORT: &[u8] =
     include_bytes!("../../../../crates/host/tests/fixtures/certificates/until-2027.crt");
 
 fn run(stage: &mut Stage) -> Result<()> {

@@ -116,7 +116,7 @@ fn find_containerd_directory(lab: &Lab, node: Node) -> String {
     format!("{}/etc/containerd", if has_base { BASE } else { "" })
 }
 
-/// Gives the node a registry mirror and a changed `config.toml`, and hatwo what a join with `containerd-base-dir` leaves.
+/// Gives the node large files where the snap deletes, a registry mirror and a changed `config.toml`, and hatwo what a join with `containerd-base-dir` leaves.
 fn set_containerd_up(lab: &Lab, node: Node) -> Result<()> {
     let directory = find_containerd_directory(lab, node);
     let script = format!(
@@ -125,6 +125,8 @@ fn set_containerd_up(lab: &Lab, node: Node) -> Result<()> {
             cd /var/snap/k8s/common; sed -i 's|=\"/|=\"{BASE}/|' args/containerd; printf {BASE} >lock/.containerd-base-dir
             systemctl restart snap.k8s.containerd
         fi
+        mkdir -p {directory}/../../var/lib/containerd /var/snap/k8s/common/args/plugins
+        for file in {directory}/large {directory}/../../var/lib/containerd/large /var/snap/k8s/common/args/plugins/large; do head -c 2M /dev/urandom >$file; chmod 750 $file; cksum $file; done >/root/own-files
         cd {directory}; mkdir -p hosts.d/registry.example.org
         echo '# mine' | tee -a config.toml >hosts.d/registry.example.org/hosts.toml"
     );
@@ -190,10 +192,11 @@ fn without_the_old_addresses(lab: &Lab, node: Node) -> Result<()> {
     .with_context(|| format!("{node} has lost its settings"))?;
     let directory = find_containerd_directory(lab, node);
     let mine = format!(
-        "cd {directory}; grep mine config.toml; grep mine hosts.d/*/hosts.toml; systemctl is-active snap.k8s.containerd"
+        "cd {directory}; test ! -L {directory}; cksum $(find $(cut -d ' ' -f 3 /root/own-files) -perm 750) | diff - /root/own-files
+        grep mine config.toml; grep mine hosts.d/*/hosts.toml; systemctl is-active snap.k8s.containerd"
     );
     lab.sh(node, &mine, COMMAND)
-        .with_context(|| format!("{node} has lost containerd's configuration"))?;
+        .with_context(|| format!("{node} has lost containerd's configuration, or a file"))?;
     let peer = node.peer();
     for path in [
         format!("to {}", peer.address()),

@@ -19,6 +19,9 @@ use two_node_ha_protocol::storage::ClaimsOrder;
 use super::super::error::Error;
 use super::super::*;
 
+const POLICY: &str = "persistentVolumeReclaimPolicy";
+const STAGING: &str = "exporting-db";
+
 pub struct Cluster {
     dir: tempfile::TempDir,
     pub objects: RefCell<ScriptedApi<'static>>,
@@ -59,6 +62,20 @@ impl Cluster {
         cluster
     }
 
+    /// The claim is in [`Self::target`], and the class `san` makes a volume in [`Self::source`].
+    pub fn on_storage() -> Self {
+        let cluster = Self::new("haone");
+        fs::remove_dir(cluster.source()).unwrap();
+        fs::create_dir_all(cluster.target()).unwrap();
+        cluster.is_complete.set(Some(true));
+        cluster.mounted.replace(Some(cluster.target()));
+        let mut objects = cluster.objects.borrow_mut();
+        objects.volumes[0]["spec"]["hostPath"]["path"] = json!(cluster.target());
+        objects.classes.push(json!({"metadata": {"name": "san"}}));
+        drop(objects);
+        cluster
+    }
+
     /// Puts the storage on an XFS of this size, which only this thread sees.
     pub fn mount_storage(&self, size: &str) {
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).unwrap();
@@ -82,30 +99,103 @@ impl Cluster {
         claim_data(&self.dir.path().join("mnt"), "db")
     }
 
+    fn storage(&self) -> Storage {
+        let mut storage = world::storage().unwrap();
+        storage.volume.mount_point = self.dir.path().join("mnt");
+        storage
+    }
+
+    fn exchange<'a>(
+        &'a self,
+        direction: Direction,
+        dry_run: bool,
+        order: &'a dyn Fn(ClaimsOrder) -> Result<Vec<Entry>, Error>,
+    ) -> Exchange<'a> {
+        Exchange {
+            direction,
+            typed: "shop/db",
+            yes: true,
+            dry_run,
+            api: self,
+            order,
+            within: Duration::from_secs(5),
+        }
+    }
+
+    pub fn export(&self, options: &str) -> Result<(), String> {
+        let line = format!("two-node-ha claims export shop/db {options}");
+        let crate::Command::Claims(Command::Export(args)) =
+            &crate::Cli::parse_from(line.split_whitespace()).command
+        else {
+            panic!()
+        };
+        let order = |order| self.obey(order);
+        let export = Export {
+            exchange: self.exchange(Direction::Export, args.dry_run, &order),
+            voter: &world::config().nodes[0],
+            storage: &self.storage(),
+            args,
+            program: find_program(),
+            find_image: &|| Ok("pause".into()),
+            find_mount: &|_, _| Some(self.source()),
+        };
+        (args.class.as_ref())
+            .map_or_else(|| export.cancel(), |class| export.run(class))
+            .map_err(|why| why.to_string())
+    }
+
+    /// Kubernetes and the provisioner of `san`, for the two objects of an export.
+    fn stage(&self, method: Method, path: &str, body: &Value) {
+        let mut objects = self.objects.borrow_mut();
+        let mut new = body.clone();
+        new["metadata"]["namespace"] = "shop".into();
+        match (method, path.contains("/pods")) {
+            (Method::POST, true) => objects.pods.push(new),
+            (_, true) => objects
+                .pods
+                .retain(|pod| pod["metadata"]["name"] != STAGING),
+            (Method::POST, false) => {
+                fs::create_dir_all(self.source()).unwrap();
+                new["spec"]["volumeName"] = "fresh".into();
+                objects.claims.push(new);
+                let spec = json!({"hostPath": {"path": self.source()}, "storageClassName": "san", POLICY: "Delete"});
+                objects
+                    .volumes
+                    .push(json!({"metadata": {"name": "fresh", "labels": {}}, "spec": spec}));
+            }
+            (Method::PATCH, false) => {
+                objects.claims[1]["metadata"]["annotations"] =
+                    body["metadata"]["annotations"].clone()
+            }
+            (_, false) => {
+                objects.claims.truncate(1);
+                let is_deleted = |one: &Value| {
+                    one["metadata"]["name"] == "fresh" && one["spec"][POLICY] == "Delete"
+                };
+                if let Some(at) = objects.volumes.iter().position(is_deleted) {
+                    objects.volumes.remove(at);
+                    fs::remove_dir_all(self.source()).unwrap();
+                }
+            }
+        }
+    }
+
     pub fn import(&self, options: &str) -> Result<(), String> {
-        let line = format!("two-node-ha claims import shop/db --yes --timeout 5 {options}");
+        let line = format!("two-node-ha claims import shop/db {options}");
         let crate::Command::Claims(Command::Import(args)) =
             &crate::Cli::parse_from(line.split_whitespace()).command
         else {
             panic!()
         };
-        let mut storage = world::storage().unwrap();
-        storage.volume.mount_point = self.dir.path().join("mnt");
         let site = &Site::new(Paths::rooted(self.dir.path().into()), world::config()).unwrap();
-        // cargo builds it for the tests of the program, and puts those in a directory below.
-        let program = std::env::current_exe()
-            .unwrap()
-            .parent()
-            .unwrap()
-            .with_file_name("two-node-ha");
+        let program = find_program();
+        let order = |order| self.obey(order);
         let import = Import {
+            exchange: self.exchange(Direction::Import, args.options.dry_run, &order),
             site,
-            storage: &storage,
+            storage: &self.storage(),
             args,
             program: program.clone(),
-            api: self,
-            order: &|order| self.obey(order),
-            within: Duration::from_secs(args.timeout),
         };
         // As ssh joins its words, and as sudo reads its password.
         let login = |words: &[&str]| {
@@ -208,6 +298,12 @@ impl Cluster {
     }
 }
 
+/// cargo builds it for the tests of the program, and puts those in a directory below.
+fn find_program() -> PathBuf {
+    let tests = std::env::current_exe().unwrap();
+    tests.parent().unwrap().with_file_name("two-node-ha")
+}
+
 fn refuse(status: u16) -> ApiError {
     ApiError {
         request: String::new(),
@@ -228,13 +324,17 @@ impl Api for Cluster {
                 .ok_or(refuse(404))?
                 .to_string()
                 .into()),
+            None if path.ends_with(STAGING) => Ok(objects.claims[1].to_string().into()),
             None => objects.get(path, query),
         }
     }
 
     fn change(&self, method: Method, path: &str, body: &Value) -> Result<(), ApiError> {
-        const POLICY: &str = "persistentVolumeReclaimPolicy";
         self.admit(1)?;
+        if path.ends_with(STAGING) || body["metadata"]["name"] == STAGING {
+            self.stage(method, path, body);
+            return Ok(());
+        }
         let mut objects = self.objects.borrow_mut();
         let name = body["metadata"]["name"]
             .as_str()

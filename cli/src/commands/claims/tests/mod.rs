@@ -1,6 +1,7 @@
 //! Imports with the real rsync. The lab has the real Kubernetes.
 
 mod cluster;
+mod export;
 
 use std::fs;
 use std::path::Path;

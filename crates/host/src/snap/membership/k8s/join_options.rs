@@ -147,30 +147,18 @@ impl JoinOptions {
         Ok(options)
     }
 
-    /// For this node: the arguments of all services, and the files that its removal deletes. Fails if a service would lack
-    /// a file afterwards.
+    /// For this node: the arguments of all services, and as many of its text files as a message has room for. All files
+    /// stay on its disk, too: see [`super::shield`] and [`put_files_back`].
     pub fn to_join_again(paths: &Paths, config: &Config) -> Result<Self, String> {
         let mut options = Self::read(paths, config, &OF_THE_MACHINE)?;
-        let is_outdated = |file: &Path| {
-            is_environment(file)
-                && names_a_node(
-                    config,
-                    &fs::read_to_string(paths.at(file)).unwrap_or_default(),
-                )
-        };
-        let lost = options.keep(paths, options.list_deleted(paths, config)?, |file| {
-            !is_outdated(file)
-        })?;
-        let needed = options.list_read_files().find(|file| lost.contains(file));
-        match needed {
-            Some(file) => Err(format!(
-                "a service reads {}, which `k8s remove-node` deletes, and which is no text or is too large to be carried. \
-                 Move it to another directory, and correct the argument in {}",
-                file.display(),
-                config.k8s.arguments_file("").display()
-            )),
-            None => Ok(options),
-        }
+        let (outdated, mut all): (Vec<_>, Vec<_>) = (options.list_deleted(paths, config)?)
+            .into_iter()
+            .partition(|file| is_outdated(paths, config, file));
+        // A join overwrites that one.
+        all.sort_by_key(|file| !file.ends_with(kept_files::MAIN_FILE));
+        (options.files.add(paths, all)).map_err(|error| error.to_string())?;
+        options.keep(paths, outdated, |_| false)?;
+        Ok(options)
     }
 
     fn containerd_directory(&self) -> PathBuf {
@@ -182,29 +170,19 @@ impl JoinOptions {
         let list = |directory: &Path| {
             kept_files::list(paths, directory).map_err(|error| error.to_string())
         };
-        let k8s = &config.k8s;
-        let mut all = list(&k8s.arguments_file(""))?;
-        all.retain(|file| {
-            let mut services = k8s
-                .distribution
-                .control_plane
-                .iter()
-                .chain(&OF_THE_MACHINE)
-                .chain(&["etcd", "k8s-dqlite"]);
-            file.parent() != Some(&k8s.arguments_file("conf.d"))
-                && !services.any(|name| *file == k8s.arguments_file(name))
-        });
+        let mut all = list(&config.k8s.arguments_file(""))?;
+        all.retain(|file| !is_made_by_join(config, file));
         all.extend(list(&self.containerd_directory())?);
         Ok(all)
     }
 
-    /// Carries the wanted ones of these files. The others are noted, and returned.
+    /// Carries the wanted ones of these files. The others are noted.
     fn keep(
         &mut self,
         paths: &Paths,
         all: Vec<PathBuf>,
         is_wanted: impl Fn(&Path) -> bool,
-    ) -> Result<Vec<PathBuf>, String> {
+    ) -> Result<(), String> {
         let (wanted, mut lost): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|file| is_wanted(file));
         lost.extend(
@@ -216,7 +194,7 @@ impl JoinOptions {
             lost.iter()
                 .map(|file| format!("the file {}", file.display())),
         );
-        Ok(lost)
+        Ok(())
     }
 
     /// What names an address of a node is left to the snap.
@@ -313,8 +291,39 @@ impl JoinOptions {
     }
 }
 
+/// Before a node joins again: copies the administrator's files from an earlier copy of the arguments' directory.
+pub fn put_files_back(
+    paths: &Paths,
+    config: &Config,
+    copy: &Path,
+) -> Result<(), kept_files::Error> {
+    for kept in kept_files::list(paths, copy)? {
+        let file = (config.k8s.arguments_file("")).join(kept.strip_prefix(copy).unwrap_or(&kept));
+        if !is_made_by_join(config, &file) && !is_outdated(paths, config, &kept) {
+            kept_files::copy_missing(paths, &kept, &file)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a join writes this file of the arguments' directory, by itself or from its options.
+fn is_made_by_join(config: &Config, file: &Path) -> bool {
+    let k8s = &config.k8s;
+    let mut services = (k8s.distribution.control_plane.iter())
+        .chain(&OF_THE_MACHINE)
+        .chain(&["etcd", "k8s-dqlite"]);
+    file.parent() == Some(&k8s.arguments_file("conf.d"))
+        || services.any(|name| file == k8s.arguments_file(name))
+}
+
+/// Whether this file would give a service an address that a node is about to lose.
+fn is_outdated(paths: &Paths, config: &Config, file: &Path) -> bool {
+    let read = || fs::read_to_string(paths.at(file)).unwrap_or_default();
+    is_environment(file) && names_a_node(config, &read())
+}
+
 /// The directory below which containerd keeps everything, unless it is the root.
-fn read_base_directory(paths: &Paths, config: &Config) -> Option<String> {
+pub(super) fn read_base_directory(paths: &Paths, config: &Config) -> Option<String> {
     let file = format!(
         "/var/snap/{}/common/lock/.containerd-base-dir",
         config.k8s.snap

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ const LIMIT: u64 = 1 << 20;
 /// Of directories. It also ends a loop of links.
 const DEEPEST: usize = 8;
 /// containerd's main file, below its base directory. Each join overwrites it.
-const MAIN_FILE: &str = "etc/containerd/config.toml";
+pub(super) const MAIN_FILE: &str = "etc/containerd/config.toml";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -82,6 +83,20 @@ fn write(paths: &Paths, file: &Path, text: &str) -> Result<(), Error> {
         .map_or(Ok(()), private_directory)
         .and_then(|()| atomic::replace(&at, text.as_bytes()))
         .map_err(|error| Error::Write(file.into(), error))
+}
+
+/// With its mode. A file that is there stays as it is.
+pub(super) fn copy_missing(paths: &Paths, from: &Path, to: &Path) -> Result<(), Error> {
+    let (source, at) = (paths.at(from), paths.at(to));
+    if at.exists() {
+        return Ok(());
+    }
+    let (bytes, mode) = (fs::read(&source)
+        .and_then(|bytes| Ok((bytes, source.metadata()?.mode()))))
+    .map_err(|error| Error::Read(from.into(), error))?;
+    (at.parent().map_or(Ok(()), private_directory))
+        .and_then(|()| atomic::replace_with_mode(&at, &bytes, mode & 0o777))
+        .map_err(|error| Error::Write(to.into(), error))
 }
 
 /// The files below a directory that need not exist, in the order of their names. Links are followed.

@@ -2,6 +2,7 @@
 
 pub mod join_options;
 pub mod kept_files;
+pub mod shield;
 
 use std::net::SocketAddr;
 use std::time::Duration;

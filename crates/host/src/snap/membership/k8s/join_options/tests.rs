@@ -225,18 +225,44 @@ fn what_a_removal_deletes_comes_back_and_a_new_machine_gets_only_the_mirrors() {
 
 #[test]
 fn a_node_whose_services_would_not_start_after_the_join_is_refused() {
-    let reads = format!("--plugin={ARGUMENTS}/plugin");
-    for (arguments, file, words) in [
-        (
-            &*reads,
-            &b"\xff"[..],
-            "args/plugin, which `k8s remove-node` deletes",
-        ),
-        (&reads, &vec![b'x'; (1 << 20) + 1], "args/plugin, which"),
-        ("--v=2\n--a=1 --b=2", b"", "args/kubelet:2: a join cannot"),
-    ] {
-        let (_root, paths) = create_node(&[("kubelet", arguments.as_bytes()), ("plugin", file)]);
-        let why = JoinOptions::to_join_again(&paths, &etcd_config()).unwrap_err();
-        assert!(why.contains(words), "{why}");
-    }
+    let (_root, paths) = create_node(&[("kubelet", b"--v=2\n--a=1 --b=2")]);
+    let why = JoinOptions::to_join_again(&paths, &etcd_config()).unwrap_err();
+    assert!(why.contains("args/kubelet:2: a join cannot"), "{why}");
+}
+
+#[test]
+fn files_of_any_kind_and_size_come_back_from_the_copy_of_the_arguments() {
+    let (main, config) = ("/etc/containerd/config.toml", etcd_config());
+    let (_root, paths) = create_node(&[
+        ("kubelet", b"--v=2"),
+        ("etcd-env", b"ETCD_LISTEN=10.0.0.1"),
+        ("large", &vec![b'x'; 1 << 20]),
+        ("plugins/program", b"\xff"),
+        (main, b"own"),
+    ]);
+    let arguments = paths.at(ARGUMENTS.as_ref());
+    let program = arguments.join("plugins/program");
+    fs::set_permissions(
+        &program,
+        std::os::unix::fs::PermissionsExt::from_mode(0o750),
+    )
+    .unwrap();
+    let options = JoinOptions::to_join_again(&paths, &config).unwrap();
+    assert_eq!(
+        options.uncarried,
+        [format!("the file {ARGUMENTS}/etcd-env")]
+    );
+    assert!(
+        options
+            .files
+            .iter()
+            .any(|(file, _)| file == Path::new(main))
+    );
+    fs::rename(&arguments, paths.at("/copy".as_ref())).unwrap();
+    put_files_back(&paths, &config, "/copy".as_ref()).unwrap();
+    assert_eq!(
+        kept_files::list(&paths, ARGUMENTS.as_ref()).unwrap(),
+        ["large", "plugins/program"].map(|name| Path::new(ARGUMENTS).join(name))
+    );
+    assert_eq!(program.metadata().unwrap().mode() & 0o777, 0o750);
 }
