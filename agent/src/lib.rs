@@ -15,4 +15,5 @@ mod thread;
 mod view;
 mod workloads;
 
+pub use keepers::lead::guard as lead_guard;
 pub use storage::list_claim_directories;

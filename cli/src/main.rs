@@ -136,6 +136,9 @@ fn main() -> ExitCode {
     if let Some(action) = units::voter::called("voter", std::env::args_os()) {
         return units::voter::run(action.as_ref());
     }
+    if let Some(action) = units::voter::called("drbd", std::env::args_os()) {
+        return units::drbd::run(action.as_ref());
+    }
     for (name, kind) in [
         ("volume", VolumeKind::Datastore),
         ("storage", VolumeKind::Storage),

@@ -1,6 +1,7 @@
 //! The keeper of a volume's lead: the record, the isolation of DRBD, and the ban on the peer's promotion (I16).
 
 pub mod conditions;
+pub mod guard;
 pub mod holding;
 
 use std::net::SocketAddr;
@@ -71,7 +72,8 @@ impl Lead {
                 .is_some_and(|drbd| drbd.is_uptodate() && !drbd.is_primary() && !is_connected),
             is_isolated: self
                 .isolated
-                .and_then(|(is, after)| (after == io_errors).then_some(is)),
+                .and_then(|(is, after)| (after == io_errors).then_some(is))
+                .filter(|_| !paths.isolated_unasked().exists()),
             is_unfenced: fencing.mode == two_node_ha_config::FencingMode::None
                 && !fencing.promote_without_fencing,
             cluster: None,
@@ -94,6 +96,7 @@ impl Lead {
         let after = cx.board.io_errors.load(Ordering::SeqCst);
         let change = if is { isolation::begin } else { isolation::end };
         self.isolated = None;
+        let _ = remove_file_if_there(&cx.paths.isolated_unasked());
         change(cx.outside.runner, peer).map_err(Error::local)?;
         self.isolated = Some((is, after));
         Ok(())
@@ -128,7 +131,7 @@ impl Keeper for Lead {
         if view.wants_isolation() {
             self.set_isolation(cx, true)?;
         }
-        match view.find_first_record() {
+        match view.own.find_urgent_record(view.recorded) {
             Some(lead) => record::write(&cx.paths.lead(), lead).map_err(Error::local),
             None => Ok(()),
         }

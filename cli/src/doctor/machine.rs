@@ -50,8 +50,9 @@ const PROGRAMS: [Program; 3] = [
 ];
 
 /// Pacemaker's resource agents, and the packages that provide them.
-const AGENTS: [(&str, &str); 3] = [
+const AGENTS: [(&str, &str); 4] = [
     ("linbit/drbd", "drbd-utils"),
+    ("two-node-ha/drbd", "two-node-ha"),
     ("two-node-ha/volume", "two-node-ha"),
     ("two-node-ha/voter", "two-node-ha"),
 ];

@@ -39,9 +39,9 @@ pub fn make(
     let deleted = now.drifts.iter().filter(|drift| stops_address(drift));
     let addresses = deleted.filter_map(|drift| drift.owner.clone());
     let stops: Vec<String> = now.stops.iter().cloned().chain(addresses).collect();
-    let apply = |change: &str| match &now.swaps {
-        Some(resource) => swap::apply(runner, resource, change),
-        None => patch(runner, change),
+    let apply = |change: &str| match &now.swaps[..] {
+        [] => patch(runner, change),
+        resources => swap::apply(runner, resources, change),
     };
     if stops.is_empty() {
         return apply(&now.patch);

@@ -1,4 +1,4 @@
-//! Gives the mounted volume our resource agent, without a restart: see [`two_node_ha_pacemaker::swap`].
+//! Gives DRBD and the mounted volume our resource agents, without a restart: see [`two_node_ha_pacemaker::swap`].
 
 use std::time::{Duration, SystemTime};
 
@@ -21,7 +21,7 @@ pub fn require_agent_on_peer(site: &Site, change: &Change) -> Result<(), String>
     require_version(&site.peer.name, status.ok().map(|status| status.version))
 }
 
-/// `told` is `None` without an answer. Each agent that tells its version has the resource agent.
+/// `told` is `None` without an answer. Each agent that tells its version has the resource agents.
 fn require_version(peer: &str, told: Option<Option<String>>) -> Result<(), String> {
     let cause = match told {
         Some(Some(_)) => return Ok(()),
@@ -31,13 +31,13 @@ fn require_version(peer: &str, told: Option<Option<String>>) -> Result<(), Strin
         }
     };
     Err(format!(
-        "Pacemaker's resources are not changed, because both nodes need ocf:two-node-ha:volume for that, and {cause}; \
+        "Pacemaker's resources are not changed, because both nodes need this version's resource agents for that, and {cause}; \
          then run this again"
     ))
 }
 
-/// Applies a patch that swaps the agent of this resource.
-pub(super) fn apply(runner: &dyn Runner, resource: &str, change: &str) -> Result<(), String> {
+/// Applies a patch that swaps the agents of these resources.
+pub(super) fn apply(runner: &dyn Runner, resources: &[String], change: &str) -> Result<(), String> {
     let end = format_time(SystemTime::now() + SUSPENSION_LIFETIME).replace(" UTC", "Z");
     load(runner, &swap::render_suspension(&end))?;
     let resume = || patch(runner, &swap::render_resumption());
@@ -46,12 +46,15 @@ pub(super) fn apply(runner: &dyn Runner, resource: &str, change: &str) -> Result
         let _ = resume();
         return Err(why);
     }
-    let refreshed = run_crm_resource(runner, &["--refresh", "--force", "--resource", resource]);
+    let refreshed = resources
+        .iter()
+        .try_for_each(|id| run_crm_resource(runner, &["--refresh", "--force", "--resource", id]));
     let probed = refreshed.and_then(|()| run_crm_resource(runner, &["--wait"]));
     probed.and_then(|()| resume()).map_err(|why| {
         format!(
-            "{resource} has its new resource agent, and Pacemaker has yet to find it running: {why}. Run this again. \
-             Until then, or until {end}, Pacemaker moves nothing; after that time it may restart the voter once"
+            "the resource agents are swapped, and Pacemaker has yet to find {} running: {why}. Run this again. \
+             Until then, or until {end}, Pacemaker moves nothing; after that time it may restart the voter once",
+ resources.join(" and ")
         )
     })
 }
@@ -104,7 +107,7 @@ mod tests {
             };
             Scripted::new().answer("", exit, status.clone()).run(call)
         });
-        let is_done = apply(&runner, "fs_res", "the change").is_ok();
+        let is_done = apply(&runner, &["fs_res".into()], "the change").is_ok();
         (is_done, done.lock().unwrap().clone())
     }
 

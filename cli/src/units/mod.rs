@@ -2,6 +2,7 @@
 
 mod after_pods;
 pub mod agent;
+pub mod drbd;
 pub mod failover;
 pub mod forwarder;
 pub mod gate;

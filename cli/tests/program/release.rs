@@ -241,3 +241,41 @@ fn the_gate_sets_no_variable_for_a_flag_that_etcd_has() {
         );
     }
 }
+
+#[test]
+fn drbds_own_resource_agent_answers_every_action_also_without_a_configuration() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let node = Node::new();
+    let [ours, original] = ["two-node-ha", "linbit"].map(|provider| {
+        let directory = node.at("usr/lib/ocf/resource.d").join(provider);
+        fs::create_dir_all(&directory).unwrap();
+        directory.join("drbd")
+    });
+    symlink(env!("CARGO_BIN_EXE_two-node-ha"), &ours).unwrap();
+    let script = node.at("script");
+    fs::write(
+        &script,
+        "#!/bin/sh\necho $1 $OCF_RESKEY_drbd_resource; exit 8",
+    )
+    .unwrap();
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
+    let call = |action| {
+        let output = Command::new(&ours)
+            .arg(action)
+            .envs([
+                ("TWO_NODE_HA_ROOT", node.dir.path().as_os_str()),
+                ("OCF_RESKEY_drbd_resource", "r0".as_ref()),
+            ])
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8(output.stdout).unwrap(),
+        )
+    };
+    assert_eq!(call("start"), (Some(5), String::new()));
+    symlink(script, original).unwrap();
+    for action in ["start", "promote", "monitor", "stop"] {
+        assert_eq!(call(action), (Some(8), format!("{action} r0\n")));
+    }
+}

@@ -2,7 +2,7 @@
 //!
 //! DRBD knows that only from the metadata on the disk, so it forgets it when that disk fails. DRBD 8.4 then calls the
 //! peer's older copy UpToDate as soon as the nodes connect, and asks no handler. So each node also keeps a [`Lead`] on its
-//! system's disk. The handlers and the agent bring it up to date with [`follow`] and [`follow_failure`].
+//! system's disk. The handlers, the resource agent and the agent bring it up to date with [`follow`] and [`follow_failure`].
 
 use serde::{Deserialize, Serialize};
 
@@ -124,6 +124,12 @@ pub fn follow_failure(last: Option<Lead>, sides: &Sides) -> Option<Lead> {
 #[must_use]
 pub fn go_alone(last: Option<Lead>) -> Lead {
     last.filter(|last| last.is_ahead()).unwrap_or(Lead::Ahead)
+}
+
+/// Whether a promotion would have fence-peer vouch for a copy that the peer's has replaced.
+#[must_use]
+pub fn forbids_promotion(lead: Option<Lead>, sides: &Sides) -> bool {
+    lead == Some(Lead::Behind) && sides.peer == DiskState::DUnknown
 }
 
 /// Whether a node that lacks its copy must keep DRBD from reaching the peer.

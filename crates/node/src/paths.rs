@@ -141,6 +141,12 @@ impl Paths {
         self.run_of_volume().join("started-without-disk")
     }
 
+    /// The mark of a DRBD resource that its resource agent has isolated, until the agent has taken note of that.
+    #[must_use]
+    pub fn isolated_unasked(&self) -> PathBuf {
+        self.run_of_volume().join("isolated")
+    }
+
     /// A record that each volume has in [`Self::state`].
     fn record_of_volume(&self, name: &str) -> PathBuf {
         self.state()

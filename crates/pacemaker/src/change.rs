@@ -19,8 +19,8 @@ pub struct Change {
     /// Deleted resources that hold the volume or the voter. These resources have to be stopped first: Pacemaker would
     /// start their replacements beside them.
     pub stops: Vec<String>,
-    /// The resource that gets another agent while it runs: see [`swap`].
-    pub swaps: Option<String>,
+    /// The resources that get another agent while they run: see [`swap`].
+    pub swaps: Vec<String>,
     /// The reasons why the change cannot be made.
     pub held: Vec<Blocker>,
     /// The whole change, for `cibadmin --patch --xml-pipe`. The patch may contain the passwords of fence devices.

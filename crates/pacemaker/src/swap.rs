@@ -1,4 +1,4 @@
-//! Recognises the change that gives a mounted volume another resource agent, and nothing else.
+//! Recognises the change that gives a mounted volume or a running DRBD our resource agent, and nothing else.
 //!
 //! Pacemaker restarts a resource whose agent has changed, unless it forgets that resource and finds it again. Meanwhile
 //! it has to leave all resources alone, since it would stop those that depend on the forgotten one.
@@ -9,8 +9,9 @@ use crate::drift::Drift;
 
 /// The id of the defaults that have Pacemaker leave the resources alone.
 const SUSPENSION: &str = "two-node-ha-swap";
-/// Our resource agent for the volume.
-const AGENT: &str = "volume";
+const PROVIDER: &str = "two-node-ha";
+/// Our resource agents that take over a resource as it runs.
+const AGENTS: [&str; 2] = ["drbd", "volume"];
 /// The parameters that only `ocf:heartbeat:Filesystem` has.
 pub(crate) const OF_FILESYSTEM: [&str; 3] = ["term_signals", "force_unmount", "fast_stop"];
 
@@ -35,42 +36,48 @@ pub fn render_resumption() -> String {
     )
 }
 
-/// Whether this difference gives the volume our resource agent.
+/// Whether this difference gives a resource one of our resource agents.
 #[must_use]
 pub fn is_new_agent(drift: &Drift) -> bool {
-    drift.what == "type" && drift.wanted.as_deref() == Some(AGENT)
+    drift.what == "provider" && drift.wanted.as_deref() == Some(PROVIDER)
 }
 
-/// Returns the resource whose agent can be swapped while it runs, or whose swap was interrupted. The differences of a swap
-/// then no longer count as restarts.
+/// Returns the resources whose agents can be swapped while they run, or whose swap may have been interrupted. The differences
+/// of a swap then no longer count as restarts.
 pub(crate) fn find(
     cib: Element<'_, '_>,
     model: Element<'_, '_>,
     drifts: &mut Vec<Drift>,
-) -> Option<String> {
-    let mut wanted = model.descendants();
-    let volume = wanted.find(|one| one.attribute("type") == Some(AGENT))?;
-    let id = volume.attribute("id")?;
-    let is_own = |drift: &Drift| drift.owner.as_deref() == Some(id);
+) -> Vec<String> {
+    let left = (cib.descendants()).find(|one| one.attribute("id") == Some(SUSPENSION));
     let is_part = |drift: &Drift| match drift.what.as_str() {
         "provider" => true,
         "type" => drift.now.as_deref() == Some("Filesystem"),
         name => OF_FILESYSTEM.contains(&name),
     };
-    let mut restarting = drifts.iter().filter(|one| is_own(one) && one.restarts);
-    if !restarting.all(is_part) {
-        return None;
+    let ours = (model.descendants()).filter(|one| {
+        one.attribute("type")
+            .is_some_and(|agent| AGENTS.contains(&agent))
+    });
+    let (mut swapped, is_begun) = (Vec::new(), !drifts.iter().any(is_new_agent));
+    for id in ours.filter_map(|one| one.attribute("id")) {
+        let mut own = Vec::from_iter(
+            drifts
+                .iter_mut()
+                .filter(|one| one.owner.as_deref() == Some(id)),
+        );
+        let is_due = left.is_some() || own.iter().any(|one| is_new_agent(one));
+        if is_due && own.iter().all(|one| !one.restarts || is_part(one)) {
+            own.iter_mut().for_each(|one| one.restarts = false);
+            swapped.push(id.to_owned());
+        }
     }
-    if drifts.iter().any(is_new_agent) {
-        let own = drifts.iter_mut().filter(|one| is_own(one));
-        own.for_each(|one| one.restarts = false);
-    } else {
-        let mut all = cib.descendants();
-        let left = all.find(|one| one.attribute("id") == Some(SUSPENSION))?;
-        drifts.push(Drift {
-            what: format!("{SUSPENSION}, which an interrupted `apply` has left,"),
-            ..Drift::surplus(left)
-        });
-    }
-    Some(id.to_owned())
+    drifts.extend(
+        left.filter(|_| is_begun && !swapped.is_empty())
+            .map(|left| Drift {
+                what: format!("{SUSPENSION}, which an interrupted `apply` has left,"),
+                ..Drift::surplus(left)
+            }),
+    );
+    swapped
 }

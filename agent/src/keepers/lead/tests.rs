@@ -391,3 +391,58 @@ fn a_lead_that_a_handler_has_recorded_after_the_look_is_not_taken_back() {
     node.keeper.take(&Step::Record(Even), &cx).unwrap_err();
     assert_eq!(node.lead(), Some(Ahead));
 }
+
+impl Node {
+    /// What the resource agent changes, beside the record.
+    fn guard(&self, drbd: &str, moment: guard::Moment) -> Vec<String> {
+        let runner = self.script(drbd);
+        guard::keep(&self.place.paths, &self.place.config, &runner, moment).unwrap();
+        let mut all = list_changes(&runner);
+        all.dedup();
+        all
+    }
+}
+
+#[test]
+fn the_resource_agent_records_before_a_stop_and_isolates_only_a_node_that_lacks_its_copy() {
+    use guard::Moment::{AfterFailedStart, BeforeStart, BeforeStop};
+    let node = Node::new(Even);
+    assert!(
+        node.guard("Secondary UpToDate Connecting Outdated", BeforeStop)
+            .is_empty()
+    );
+    assert_eq!(node.lead(), Some(Ahead));
+    assert!(node.guard(DOWN, BeforeStart).is_empty());
+    let unattached = "Secondary Diskless StandAlone DUnknown";
+    assert_eq!(node.guard(unattached, AfterFailedStart), ["rule add"]);
+    fs::remove_file(node.disk()).unwrap();
+    assert_eq!(node.guard(DOWN, BeforeStart), ["rule add"]);
+    assert!(
+        Node::new(Behind)
+            .guard(unattached, AfterFailedStart)
+            .is_empty()
+    );
+}
+
+#[test]
+fn the_keeper_ends_an_isolation_that_the_resource_agent_has_begun_unseen() {
+    let (mut node, well) = (Node::new(Even), "Secondary UpToDate Connected UpToDate");
+    node.settle(well);
+    assert!(node.settle(well).is_empty());
+    node.guard(DISKLESS, guard::Moment::AfterFailedStart);
+    assert_eq!(node.settle(well), ["rule del"]);
+    assert!(node.settle(well).is_empty());
+}
+
+#[test]
+fn a_copy_that_is_behind_is_promoted_only_beside_a_peer_whose_disk_is_known() {
+    for (lead, drbd, is_refused) in [
+        (Behind, "Secondary Consistent Connecting DUnknown", true),
+        (Behind, "Secondary Diskless Connected UpToDate", false),
+        (Even, "Secondary UpToDate Connecting DUnknown", false),
+    ] {
+        let node = Node::new(lead);
+        let found = guard::is_replaced(&node.place.paths, &node.place.config, &node.script(drbd));
+        assert_eq!(found, Ok(is_refused), "{drbd}");
+    }
+}

@@ -6,7 +6,8 @@ use two_node_ha_command::System;
 use two_node_ha_config::{Node, Storage, rounded_size};
 use two_node_ha_kube::source::{self, Place, RETAIN, Source};
 use two_node_ha_kube::staging::{self, Staging};
-use two_node_ha_kube::{claim_user, class, node};
+use two_node_ha_kube::survey::Survey;
+use two_node_ha_kube::{ApiError, claim_user, class, node};
 use two_node_ha_node::claims_root;
 use two_node_ha_planner::claims::Claim;
 use two_node_ha_planner::claims::export::{View, Way, decide};
@@ -29,9 +30,11 @@ pub struct Export<'a> {
     pub program: PathBuf,
     /// The image of the pods' sandbox, which every node has.
     pub find_image: &'a dyn Fn() -> Result<String, Error>,
-    /// Where this node reaches a path of the pod with this uid.
-    pub find_mount: &'a dyn Fn(&str, &str) -> Option<PathBuf>,
+    pub find_mount: FindMount<'a>,
 }
+
+/// Where this node has a directory of the pod with this uid. The third argument is the path of a `hostPath`.
+type FindMount<'a> = &'a dyn Fn(&str, &str, Option<&str>) -> Option<PathBuf>;
 
 /// The volume of the staging claim.
 struct Staged {
@@ -134,7 +137,7 @@ impl Export<'_> {
             _ => refuse("the claim has changed meanwhile. Run this again"),
         };
         let now = exchange.copy(claim, &mut copy, true, recheck, |_| Ok(()))?;
-        (self.unmount(claim, &staged.name)).map_err(|why| exchange.undo(claim, why))?;
+        (self.unmount(claim, &staged)).map_err(|why| exchange.undo(claim, why))?;
         let Staged { volume, policy, .. } = &staged;
         let host = self.name_node(&now);
         retried(|| volume.hand_over(exchange.api, claim, policy, &host))
@@ -174,16 +177,11 @@ impl Export<'_> {
         self.end_pod(&now.claim)?;
         let image = (self.find_image)()?;
         retried(|| staging.create_pod(&self.name_node(now), &image))?;
-        let mut state = String::new();
-        let mounted = self.exchange.pods().wait_for("the new volume", || {
-            let pods = claim_user::list(api)?;
-            let pod = pods.iter().find(|pod| pod.name() == staging.full_name());
-            state = pod.map_or("the pod is gone".into(), |pod| pod.explain());
-            Ok(pod.and_then(|pod| (self.find_mount)(pod.uid(), &staging.mount_path())))
-        })?;
+        let pods = self.exchange.pods();
+        let mounted = pods.wait_for("the new volume", || self.find_copy(&now.claim))?;
         let Some(path) = mounted else {
             return refuse(format!(
-                "the new volume was not mounted on {} within --timeout: {state}. See `kubectl describe pvc,pod -n {} {}`",
+                "the new volume was not mounted on {} within --timeout. See `kubectl describe pvc,pod -n {} {}`",
                 self.voter.name,
                 now.claim.namespace,
                 staging.name()
@@ -214,6 +212,23 @@ impl Export<'_> {
         }
     }
 
+    /// Where the files of the staging claim are, if its pod runs.
+    fn find_copy(&self, claim: &Claim) -> Result<Option<PathBuf>, ApiError> {
+        let (staging, now) = (
+            self.staging(claim),
+            Survey::read_beside(self.exchange.api, Vec::new())?,
+        );
+        let name = now.find_staging(claim).map(|own| &own.volume);
+        let volume = now.volumes.iter().find(|one| Some(&one.name) == name);
+        let pod = now
+            .pods
+            .iter()
+            .find(|pod| pod.name() == staging.full_name());
+        Ok(pod.zip(volume).and_then(|(pod, volume)| {
+            (self.find_mount)(pod.uid(), &staging.mount_path(), volume.path.as_deref())
+        }))
+    }
+
     /// The volume of the staging claim, with its name.
     fn find_staged(&self, claim: &Claim) -> Result<Option<(String, Source)>, Error> {
         let now = self.exchange.look()?;
@@ -234,9 +249,13 @@ impl Export<'_> {
             })?)
     }
 
-    fn unmount(&self, claim: &Claim, volume: &str) -> Result<(), Error> {
+    fn unmount(&self, claim: &Claim, staged: &Staged) -> Result<(), Error> {
+        // Otherwise the files may have gone into the directory beneath the mount.
+        if retried(|| self.find_copy(claim))?.as_ref() != Some(&staged.path) {
+            return refuse("the export's pod has ended during the copy");
+        }
         self.end_pod(claim)?;
-        let is_detached = || Ok(!staging::is_attached(self.exchange.api, volume)?);
+        let is_detached = || Ok(!staging::is_attached(self.exchange.api, &staged.name)?);
         Ok((self.exchange.pods()).wait("the detaching of the new volume", is_detached)?)
     }
 

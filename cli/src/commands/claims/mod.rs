@@ -204,8 +204,8 @@ fn export(site: &Site, args: &ExportArgs) -> Result<(), Failure> {
         args,
         program: std::env::current_exe().map_err(Failure::of)?,
         find_image: &find_image,
-        find_mount: &|pod, path| {
-            containers::find_directory(&site.paths.at("/proc".as_ref()), pod, path)
+        find_mount: &|pod, path, host_path| {
+            containers::find_directory(&site.paths.at("/proc".as_ref()), pod, path, host_path)
         },
     };
     let _lock = pair::lock_and_ask_peer(site)?;

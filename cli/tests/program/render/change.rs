@@ -91,7 +91,7 @@ fn the_volume_gets_our_agent_without_a_restart_unless_its_mount_changes_too() {
     let before = include_str!("released/3240fb3c-example.xml");
     let restarts = |made: &Change| made.drifts.iter().any(|drift| drift.restarts);
     let other_options = change(before, &wanted.replace("nosuid,", "")).unwrap();
-    assert!(restarts(&other_options) && other_options.swaps.is_none());
+    assert!(restarts(&other_options) && other_options.swaps == ["drbd_res"]);
 
     let suspension = swap::render_suspension("2999-01-01 00:00:00Z");
     let file = cluster(dir.path(), &[before, &suspension]);
@@ -99,7 +99,7 @@ fn the_volume_gets_our_agent_without_a_restart_unless_its_mount_changes_too() {
     // The second time, the command was interrupted after its patch.
     for _ in 0..2 {
         let made = find();
-        assert_eq!(made.swaps.as_deref(), Some("fs_res"));
+        assert_eq!(made.swaps, ["drbd_res", "fs_res"]);
         assert!(!made.drifts.is_empty() && !restarts(&made));
         assert!(patched(&file, &made).status.success());
     }
@@ -108,7 +108,7 @@ fn the_volume_gets_our_agent_without_a_restart_unless_its_mount_changes_too() {
         ..find()
     };
     assert!(patched(&file, &resumption).status.success());
-    assert_eq!((find().swaps, find().drifts), (None, Vec::new()));
+    assert_eq!((find().swaps, find().drifts), (Vec::new(), Vec::new()));
 }
 
 /// pcs gives operations other ids. Pacemaker would see an operation with both ids as two.

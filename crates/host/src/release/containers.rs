@@ -1,13 +1,14 @@
 //! Ends containers of Kubernetes by signals, where no kubelet can be asked to.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::Signal;
 
 use super::process::signal_if;
-use crate::wait;
+use crate::{mounts, proc_text, wait};
 
 /// How long a killed process may take to go.
 const KILLED: Duration = Duration::from_secs(10);
@@ -77,17 +78,30 @@ pub(super) fn end_some(
     })
 }
 
-/// Where this node reaches a directory that a container of the pod with this uid has.
-pub fn find_directory(proc: &Path, uid: &str, directory: &str) -> Option<PathBuf> {
+/// The path on this node of a directory that a running container of the pod with this uid has: one of the kubelet's mounts
+/// for that pod, or `host_path`.
+pub fn find_directory(
+    proc: &Path,
+    uid: &str,
+    directory: &str,
+    host_path: Option<&str>,
+) -> Option<PathBuf> {
+    let identify = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
     let processes = fs::read_dir(proc).ok()?.flatten().map(|entry| entry.path());
     let mut own = processes.filter(|process| {
         let groups = fs::read_to_string(process.join("cgroup")).unwrap_or_default();
         super::find_pod(&groups).is_some_and(|pod| pod == uid)
     });
-    own.find_map(|process| {
-        let path = process.join(format!("root{directory}"));
-        path.symlink_metadata().ok()?.is_dir().then_some(path)
-    })
+    let wanted = own.find_map(|process| identify(&process.join(format!("root{directory}"))))?;
+    let all = mounts::all(&proc_text::read(proc.join("self/mountinfo")).ok()?);
+    let points = all
+        .iter()
+        .map(|one| &*one.point)
+        .filter(|point| point.contains(uid));
+    let mut paths = points
+        .chain(host_path)
+        .filter_map(|path| fs::canonicalize(path).ok());
+    paths.find(|path| identify(path) == Some(wanted))
 }
 
 /// The processes of this node's pods.
@@ -145,10 +159,28 @@ pub(super) mod tests {
         for (pid, uid) in (1..).zip([&uids[0], &uids[1]]) {
             start(proc.path(), pid, &format!("/kubepods/pod{uid}/c"));
         }
-        let directory = proc.path().join("2/root/copy");
-        fs::create_dir_all(&directory).unwrap();
-        let found = uids.map(|uid| find_directory(proc.path(), &uid, "/copy"));
-        assert_eq!(found, [None, Some(directory)]);
+        let [other, volume] = ["token", "volume"].map(|name| proc.path().join(&uids[1]).join(name));
+        for directory in [
+            &other,
+            &volume,
+            &proc.path().join("2/root"),
+            &proc.path().join("self"),
+        ] {
+            fs::create_dir_all(directory).unwrap();
+        }
+        std::os::unix::fs::symlink(&volume, proc.path().join("2/root/copy")).unwrap();
+        let lines = [&other, &volume]
+            .map(|point| format!("9 1 7:0 / {} rw - ext4 a rw\n", point.display()));
+        fs::write(proc.path().join("self/mountinfo"), lines.concat()).unwrap();
+        let found = uids.map(|uid| {
+            find_directory(
+                proc.path(),
+                &uid,
+                "/copy",
+                volume.to_str().filter(|_| uid.ends_with('1')),
+            )
+        });
+        assert_eq!(found, [None, Some(volume)]);
     }
 
     /// Process 1 ends by SIGTERM, 2 by SIGKILL, and no other one at all. Process 4 is not meant.

@@ -49,6 +49,21 @@ pub struct Holding {
     pub lead: Option<Lead>,
 }
 
+impl Holding {
+    /// Whether DRBD must not reach the peer, which may lack writes of the copy that this node has lost.
+    #[must_use]
+    pub fn lacks_needed_copy(self) -> bool {
+        self.copy.is_lacking() && needs_isolation(self.lead)
+    }
+
+    /// The record that is due before Pacemaker starts or stops DRBD. Only the disk may know it then, and the disk may fail at
+    /// any time.
+    #[must_use]
+    pub fn find_urgent_record(self, recorded: Option<Lead>) -> Option<Lead> {
+        (self.lead).filter(|lead| *lead != Lead::Even && Some(*lead) != recorded)
+    }
+}
+
 /// What Pacemaker says about the volume's resource.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Cluster {
@@ -111,14 +126,8 @@ impl View {
         match self.own.copy {
             OwnCopy::Attached => false,
             OwnCopy::Idle => self.is_ahead(),
-            OwnCopy::Partial | OwnCopy::Empty | OwnCopy::Failed => needs_isolation(self.own.lead),
+            OwnCopy::Partial | OwnCopy::Empty | OwnCopy::Failed => self.own.lacks_needed_copy(),
         }
-    }
-
-    /// The record that is due before Pacemaker starts. Only the disk may know it, and the disk may fail at any time.
-    #[must_use]
-    pub fn find_first_record(&self) -> Option<Lead> {
-        (self.own.lead).filter(|lead| *lead != Lead::Even && Some(*lead) != self.recorded)
     }
 
     fn wants_ban(&self) -> bool {

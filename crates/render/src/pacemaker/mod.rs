@@ -349,7 +349,7 @@ fn drbd(c: &Config) -> Resource {
     Resource {
         id: p.drbd_resource.clone(),
         class: "ocf",
-        provider: Some("linbit"),
+        provider: Some("two-node-ha"),
         agent: "drbd".to_owned(),
         params: vec![pair("drbd_resource", c.volume.resource.as_str())],
         operations: vec![

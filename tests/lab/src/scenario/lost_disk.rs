@@ -68,14 +68,14 @@ pub const STORAGE_OUTAGE: Scenario = Scenario {
 };
 
 /// One of the two volumes.
-struct Volume {
-    file: &'static str,
+pub(super) struct Volume {
+    pub(super) file: &'static str,
     resource: &'static str,
     /// What the ids of its conditions begin with.
     prefix: &'static str,
 }
 
-const DATASTORE: Volume = Volume {
+pub(super) const DATASTORE: Volume = Volume {
     file: "/opt/drbd0-backstore",
     resource: "r0",
     prefix: "",
@@ -96,7 +96,7 @@ enum Absence {
 
 impl Volume {
     /// Makes every read and write fall beyond the end of the device.
-    fn destroy(&self, lab: &Lab, node: Node) -> Result<()> {
+    pub(super) fn destroy(&self, lab: &Lab, node: Node) -> Result<()> {
         let file = self.file;
         let script = format!(
             "loop=$(losetup --noheadings --output NAME --associated {file})
@@ -145,7 +145,7 @@ impl Volume {
     }
 
     /// Waits until the stale node has DRBD up, and Pacemaker nothing left to do. Neither node may be primary then.
-    fn expect_unserved(&self, lab: &Lab, stale: Node) -> Result<()> {
+    pub(super) fn expect_unserved(&self, lab: &Lab, stale: Node) -> Result<()> {
         let resource = self.resource;
         let up = format!("until drbdadm dstate {resource} | grep -v Diskless; do sleep 1; done");
         lab.sh(stale, &up, SETTLE)?;
@@ -163,7 +163,7 @@ impl Volume {
     }
 
     /// Gives the node a new disk, and types the command of the remedy.
-    fn replace(&self, lab: &Lab, node: Node) -> Result<()> {
+    pub(super) fn replace(&self, lab: &Lab, node: Node) -> Result<()> {
         let script = format!("rm {}; systemctl poweroff --no-block", self.file);
         lab.sh(node, &script, COMMAND)?;
         lab.wait_off(node, SETTLE)?;
@@ -193,19 +193,19 @@ fn type_advice(lab: &Lab, on: Node, commands: &[String], word: &str, more: &str)
 }
 
 /// The writes that were acknowledged, and the client that knows its rows.
-type Written = (Vec<Ack>, Option<Clerk>);
+pub(super) type Written = (Vec<Ack>, Option<Clerk>);
 
 /// The clients of the API, and of PostgreSQL if the lab has that.
-struct Clients(Writer, Option<Clerk>);
+pub(super) struct Clients(Writer, Option<Clerk>);
 
 impl Clients {
-    fn start(stage: &Stage) -> Result<Self> {
+    pub(super) fn start(stage: &Stage) -> Result<Self> {
         let clerk = stage.lab.snap().storage.then(|| Clerk::start(&stage.lab));
         Ok(Self(start_writer(stage)?, clerk.transpose()?))
     }
 
     /// Waits until the voter has taken some more writes of both.
-    fn wait(&self, lab: &Lab) -> Result<()> {
+    pub(super) fn wait(&self, lab: &Lab) -> Result<()> {
         self.0.wait_count(self.0.count() + 10, SETTLE)?;
         let Some(clerk) = &self.1 else { return Ok(()) };
         clerk
@@ -213,13 +213,13 @@ impl Clients {
             .map(drop)
     }
 
-    fn stop(self) -> Written {
+    pub(super) fn stop(self) -> Written {
         (self.0.stop(), self.1.map(Clerk::pause))
     }
 }
 
 /// Every write and every row of these clients has to be there.
-fn check_all(stage: &mut Stage, (acks, clerk): Written) -> Result<()> {
+pub(super) fn check_all(stage: &mut Stage, (acks, clerk): Written) -> Result<()> {
     super::copies_are_trusted(&stage.lab)?;
     stage.acks.extend(acks);
     stage.check_writes()?;
@@ -414,7 +414,7 @@ fn start_beside_dead_disk(stage: &mut Stage, volume: &Volume) -> Result<()> {
     check_all(stage, all)
 }
 
-fn cut_both(lab: &Lab) -> Result<()> {
+pub(super) fn cut_both(lab: &Lab) -> Result<()> {
     crate::both(|node| lab.cut(node))?;
     up::boot(lab, &NODES)
 }

@@ -60,6 +60,7 @@ pub mod link;
 mod link_flaps;
 mod lone_voter;
 mod lost_disk;
+mod lost_disk_unattended;
 mod lvm_copies;
 mod maintained;
 mod microk8s_typed;
@@ -190,7 +191,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 214] = [
+pub static SCENARIOS: [Scenario; 217] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -296,6 +297,9 @@ pub static SCENARIOS: [Scenario; 214] = [
     lost_disk::OUTAGE,
     lost_disk::REGRET,
     lost_disk::RESYNC,
+    lost_disk_unattended::STANDBY,
+    lost_disk_unattended::PLUG,
+    lost_disk_unattended::OUTAGE,
     copy_restored::SCENARIO,
     link_flaps::SCENARIO,
     paused_agent::SCENARIO,

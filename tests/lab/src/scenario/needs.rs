@@ -198,7 +198,10 @@ const NEED_WITNESS: [&str; 27] = [
 ];
 
 /// The other scenarios that run in a lab with a witness.
-const ALSO_WITH_WITNESS: [&str; 32] = [
+const ALSO_WITH_WITNESS: [&str; 35] = [
+    super::lost_disk_unattended::STANDBY.name,
+    super::lost_disk_unattended::PLUG.name,
+    super::lost_disk_unattended::OUTAGE.name,
     super::overheard::REPLACEMENT.name,
     super::overheard::WIRETAP.name,
     super::overheard::IPV6.name,

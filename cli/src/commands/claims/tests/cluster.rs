@@ -137,7 +137,7 @@ impl Cluster {
             args,
             program: find_program(),
             find_image: &|| Ok("pause".into()),
-            find_mount: &|_, _| Some(self.source()),
+            find_mount: &|_, _, _| Some(self.source()),
         };
         (args.class.as_ref())
             .map_or_else(|| export.cancel(), |class| export.run(class))

@@ -97,6 +97,16 @@ fn the_claim_keeps_its_old_volume_while_the_new_one_stays_attached() {
 }
 
 #[test]
+fn a_copy_whose_pod_has_ended_is_not_handed_over() {
+    skip_without!(ROOT, RSYNC);
+    let mut cluster = Cluster::on_storage();
+    cluster.after_stop = |cluster| cluster.objects.borrow_mut().pods.truncate(1);
+    let why = cluster.export("--class san").unwrap_err();
+    assert!(why.contains("pod has ended during the copy"), "{why}");
+    cluster.expect_running_in(cluster.target());
+}
+
+#[test]
 fn an_export_that_could_not_end_well_is_refused_before_any_change() {
     type Change = fn(&mut ScriptedApi<'_>);
     let cases: [(&str, Change); 4] = [

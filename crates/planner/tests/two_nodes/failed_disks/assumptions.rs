@@ -2,8 +2,8 @@
 
 use super::super::model::{N, other};
 use super::events::{Event, FAULTS};
-use super::world::{Fencing, Mutant, Node, State, World};
-use crate::keepers::lead::{Lead, Step};
+use super::world::{Fencing, Link, Mutant, Node, State, World};
+use crate::keepers::lead::Lead;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assumption {
@@ -14,26 +14,19 @@ pub enum Assumption {
     NoFaultDuringHandler,
     /// No write is acknowledged while a disk fails between the end of a resync and the record of that.
     NoFailureAtResyncEnd,
-    /// A disk with a write that the agent has yet to record fails only while DRBD shows that the peer is behind, or
-    /// while the peer alone is recorded as behind and this node is off or disconnected.
-    NoFailureBeforeRecord,
-    /// A node that was behind records that its copy is current again before a write reaches that alone.
-    NoLoneWriteWhileBehind,
-    /// The agent records a write, or the end of a person's choice, before Pacemaker stops DRBD. It isolates
-    /// before Pacemaker starts DRBD again.
-    AgentOutrunsPacemaker,
+    /// The source of a resync does not lose its disk between DRBD's handshake and the end of before-resync-target, while
+    /// its record lacks a write, or only the target's record shows the resync. DRBD then calls the target UpToDate again.
+    NoFailureAtResyncStart,
     /// Without stonith, a node writes alone before its constraint or its ban is there. Nothing else fails meanwhile,
     /// and no node is promoted before the keepers have acted.
     UnfencedIsUndisturbed,
 }
 
-pub const ALL: [Assumption; 7] = [
+pub const ALL: [Assumption; 5] = [
     Assumption::NoConnectionDuringHandler,
     Assumption::NoFaultDuringHandler,
     Assumption::NoFailureAtResyncEnd,
-    Assumption::NoFailureBeforeRecord,
-    Assumption::NoLoneWriteWhileBehind,
-    Assumption::AgentOutrunsPacemaker,
+    Assumption::NoFailureAtResyncStart,
     Assumption::UnfencedIsUndisturbed,
 ];
 
@@ -60,26 +53,10 @@ impl Assumption {
             (Self::NoFailureAtResyncEnd, Event::Writes) => {
                 world.is_connected() && is_failing(Node::is_ahead)
             }
-            (Self::NoFailureBeforeRecord, Event::DiskFails) => {
-                is_late && !is_lead_evident(world, n)
-            }
-            (Self::NoLoneWriteWhileBehind, Event::Writes) => world.write(n).is_some_and(|then| {
-                let is_alone =
-                    |n: N| then.nodes[n].disk.is_complete && !then.nodes[other(n)].disk.is_complete;
-                (0..2).any(|n| then.nodes[n].record == Some(Lead::Behind) && is_alone(n))
-            }),
-            (Self::AgentOutrunsPacemaker, Event::StopsDrbd) => {
-                let is_due = |n: N| {
-                    matches!(
-                        world.find_step(n, mutant),
-                        Some(Step::Record(_) | Step::Isolate)
-                    )
-                };
-                is_late && is_due(n)
-                    || world.nodes[other(n)].record == Some(Lead::Chosen) && is_due(other(n))
-            }
-            (Self::AgentOutrunsPacemaker, Event::EndsStandby | Event::ForgetsFailure) => {
-                world.find_step(n, mutant) == Some(Step::Isolate)
+            (Self::NoFailureAtResyncStart, Event::DiskFails) => {
+                let is_one_sided =
+                    !node.is_ahead() && world.nodes[other(n)].record == Some(Lead::Behind);
+                (is_late || is_one_sided) && world.link == Link::BeforeResync(other(n))
             }
             (Self::UnfencedIsUndisturbed, _) => {
                 (is_disturbance(event) || event == Event::Promotes) && is_unguarded(world, mutant)
@@ -91,21 +68,6 @@ impl Assumption {
 
 fn is_disturbance(event: Event) -> bool {
     FAULTS.contains(&event) || matches!(event, Event::Demotes | Event::StopsDrbd)
-}
-
-fn is_lead_evident(world: &World, n: N) -> bool {
-    let node = &world.nodes[n];
-    let knows_peer =
-        node.record == Some(Lead::Even) && world.nodes[other(n)].record == Some(Lead::Behind);
-    match node
-        .drbd
-        .filter(|_| node.is_attached())
-        .map(|drbd| drbd.peer)
-    {
-        Some(peer) if world.is_connected() => peer <= State::Failed,
-        Some(peer) => peer != State::Unknown || knows_peer,
-        None => !node.is_on && knows_peer,
-    }
 }
 
 /// Whether a disk lacks a write, and what keeps it from being promoted is still under way.

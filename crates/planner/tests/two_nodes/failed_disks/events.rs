@@ -121,8 +121,8 @@ impl World {
             Event::Joins => return self.join(n),
             Event::GetsVote => return self.get_vote(n),
             Event::Fences => return self.fence(n),
-            Event::StartsDrbd => return self.start_drbd(n),
-            Event::StopsDrbd => return self.stop_drbd(n),
+            Event::StartsDrbd => return self.start_drbd(n, mutant),
+            Event::StopsDrbd => return self.stop_drbd(n, mutant),
             Event::Promotes => return self.promote(n, mutant),
             Event::Demotes if !self.may_be_primary(n) => return self.demote(n),
             Event::Moves => return self.demote(n),
@@ -142,10 +142,7 @@ impl World {
             Event::Writes => return self.write(n),
             Event::GivesUpPeer => return self.give_up_peer(n),
             Event::GoesAlone => return self.go_alone(n),
-            Event::Boots if !node.is_on && !self.is_awaited(n) => {
-                self.nodes[n].is_on = true;
-                self.start_agent(n, mutant);
-            }
+            Event::Boots if !node.is_on && !self.is_awaited(n) => self.nodes[n].is_on = true,
             Event::ForgetsFailure if node.has_given_up => self.nodes[n].has_given_up = false,
             Event::CableReturns if n == 0 && !self.has_cable => self.has_cable = true,
             Event::EndsStandby if node.is_standby => self.nodes[n].is_standby = false,

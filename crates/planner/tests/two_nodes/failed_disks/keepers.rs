@@ -122,16 +122,6 @@ impl World {
         (is_asked && self.observe(n).needs_peer()).then_some(self)
     }
 
-    /// The agent's start comes before Pacemaker's.
-    pub fn start_agent(&mut self, n: N, mutant: Mutant) {
-        if mutant != Mutant::StartsUnisolated && self.find_step(n, mutant) == Some(Step::Isolate) {
-            self.isolate(n, mutant);
-        }
-        if let Some(lead) = self.observe(n).find_first_record() {
-            self.record(n, Some(lead), mutant);
-        }
-    }
-
     pub fn attach_as_it_is(mut self, n: N) -> Option<Self> {
         let drbd = self.nodes[n].drbd.as_mut()?;
         if drbd.start == Start::WithoutDisk {

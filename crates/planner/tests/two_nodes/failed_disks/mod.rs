@@ -2,7 +2,7 @@
 //!
 //! The model has DRBD 8.4's disk states and metadata, and the real decisions of the keeper of the lead, of the handlers'
 //! records and of fence-peer. It has no machine: a primary that reaches a current disk counts as the voter, and the
-//! number of writes has no limit. The agents may be late by any time, apart from the [`assumptions`].
+//! number of writes has no limit. The agents may be late by any time. A few orders of events are left out: see [`assumptions`].
 //!
 //! It also takes this for granted:
 //!

@@ -1,5 +1,7 @@
 //! Pacemaker and DRBD's resource agent. Pacemaker may promote any node that has a score, and not only the best one.
 
+use two_node_ha_drbd::lead::forbids_promotion;
+
 use super::super::model::{N, other};
 use super::world::{Cib, Drbd, Fencing, Membership, Mutant, Start, State, World};
 
@@ -49,25 +51,43 @@ impl World {
         is_due.then_some(self)
     }
 
-    pub fn start_drbd(mut self, n: N) -> Option<Self> {
+    /// What `ocf:two-node-ha:drbd` does around the actions of DRBD's own resource agent.
+    fn guard(&mut self, n: N, mutant: Mutant) {
+        let own = self.observe_holding(n);
+        if own.lacks_needed_copy() {
+            self.isolate(n, mutant);
+        }
+        if let Some(lead) = own.find_urgent_record(self.nodes[n].record) {
+            self.record(n, Some(lead), mutant);
+        }
+    }
+
+    pub fn start_drbd(mut self, n: N, mutant: Mutant) -> Option<Self> {
         let node = self.nodes[n];
         if !self.is_acting(n) || node.drbd.is_some() || node.is_standby || node.has_given_up {
             return None;
         }
+        if mutant != Mutant::StartsUnguarded {
+            self.guard(n, mutant);
+        }
         self.nodes[n].drbd = Some(Drbd::DISKLESS);
         self.attach(n).or_else(|| {
             self.drbd(n).start = Start::Failed;
+            self.guard(n, mutant);
             Some(self)
         })
     }
 
-    pub fn stop_drbd(mut self, n: N) -> Option<Self> {
+    pub fn stop_drbd(mut self, n: N, mutant: Mutant) -> Option<Self> {
         let drbd = self.nodes[n].drbd?;
         let is_due = self.nodes[n].is_standby || drbd.start == Start::Failed;
         if !is_due || !self.is_acting(n) || drbd.is_primary || self.runs_handler(n) {
             return None;
         }
         self.nodes[n].has_given_up |= drbd.start == Start::Failed;
+        if mutant != Mutant::StopsUnguarded {
+            self.guard(n, mutant);
+        }
         self.take_down(n);
         Some(self)
     }
@@ -92,7 +112,8 @@ impl World {
             return None;
         }
         let drbd = *self.drbd(n);
-        if drbd.own == State::Failed {
+        let is_refused = forbids_promotion(self.nodes[n].record, &self.read_sides(n)?);
+        if drbd.own == State::Failed || is_refused && mutant != Mutant::PromotesUnguarded {
             return None;
         }
         if drbd.peer == State::Unknown && self.fencing != Fencing::None {

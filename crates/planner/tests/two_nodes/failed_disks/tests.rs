@@ -166,14 +166,11 @@ fn a_lost_copy_is_waited_for_until_it_returns_or_a_person_gives_it_up() {
 
 #[test]
 fn without_any_one_safeguard_a_write_is_lost() {
-    let needs: [(_, _, &[Event]); 7] = [
+    let needs: [(_, _, &[Event]); 8] = [
         (Mutant::NeverIsolates, Fencing::Devices, &FAULTS),
         (Mutant::IsolatesLate, Fencing::Devices, &FAULTS),
-        (
-            Mutant::StartsUnisolated,
-            Fencing::Devices,
-            &[DiskFails, LosesPower],
-        ),
+        (Mutant::StartsUnguarded, Fencing::Devices, &FAULTS),
+        (Mutant::StopsUnguarded, Fencing::Devices, &FAULTS),
         (Mutant::NeverBans, Fencing::None, &FAULTS),
         (Mutant::FencePeerRecordsNothing, Fencing::Devices, &FAULTS),
         (Mutant::FailureRecordsNothing, Fencing::Devices, &FAULTS),
@@ -193,7 +190,21 @@ fn without_any_one_safeguard_a_write_is_lost() {
     }
 }
 
-fn expect_loss_without(dropped: Assumption, faults: &'static [Event], most_faults: usize) {
+#[test]
+fn without_the_guard_of_a_promotion_a_fourth_fault_loses_a_write() {
+    if !is_thorough() {
+        return two_node_ha_sample::skip::report("`make test-all` runs it");
+    }
+    let search = Search {
+        faults: &[DiskFails, GoesOnStandby],
+        most_faults: 4,
+        checks_debts: false,
+        ..prepare(Fencing::Devices, Mutant::PromotesUnguarded)
+    };
+    assert!(is_loss(explore(&search)));
+}
+
+fn expect_loss_without(dropped: Assumption) {
     let fencing = match dropped {
         Assumption::UnfencedIsUndisturbed => Fencing::Constraint,
         _ => Fencing::Devices,
@@ -201,8 +212,6 @@ fn expect_loss_without(dropped: Assumption, faults: &'static [Event], most_fault
     let mut assumptions = ALL.to_vec();
     assumptions.retain(|it| *it != dropped);
     let search = Search {
-        faults,
-        most_faults,
         assumptions: &assumptions,
         checks_debts: false,
         ..prepare(fencing, Mutant::None)
@@ -211,20 +220,9 @@ fn expect_loss_without(dropped: Assumption, faults: &'static [Event], most_fault
     assert!(is_loss(explore(&search)), "{dropped:?}");
 }
 
-const OF_FOURTH_FAULT: Assumption = Assumption::NoLoneWriteWhileBehind;
-
 #[test]
-fn without_any_one_assumption_about_three_faults_a_write_is_lost() {
-    for dropped in ALL.into_iter().filter(|it| *it != OF_FOURTH_FAULT) {
-        expect_loss_without(dropped, &FAULTS, 3);
-    }
-}
-
-#[test]
-fn without_the_assumption_about_a_fourth_fault_a_write_is_lost() {
-    if is_thorough() {
-        expect_loss_without(OF_FOURTH_FAULT, &[DiskFails, GoesOnStandby], 4);
-    } else {
-        two_node_ha_sample::skip::report("`make test-all` runs it");
+fn without_any_one_assumption_a_write_is_lost() {
+    for dropped in ALL {
+        expect_loss_without(dropped);
     }
 }

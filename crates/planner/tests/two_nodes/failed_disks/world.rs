@@ -31,8 +31,10 @@ pub enum Mutant {
     NeverIsolates,
     /// Only the keeper isolates, and not local-io-error.
     IsolatesLate,
-    /// The agent's start does not wait for the isolation.
-    StartsUnisolated,
+    /// The resource agent does nothing before this action.
+    StartsUnguarded,
+    StopsUnguarded,
+    PromotesUnguarded,
     NeverBans,
     FencePeerRecordsNothing,
     FailureRecordsNothing,
