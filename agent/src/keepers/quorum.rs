@@ -9,7 +9,7 @@ use two_node_ha_host::systemctl;
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::quorum::{
-    DEVICE, Device, PeerAgent, Resume, Step, View, Votes, decide,
+    DEVICE, Device, PeerAgent, RESET_AFTER, Resume, Step, View, Votes, decide,
 };
 use two_node_ha_protocol::peer::Order;
 
@@ -26,6 +26,8 @@ const REREAD: Duration = Duration::from_secs(5);
 pub struct Quorum {
     /// Since when this node has been without a quorum, or the votes uneven, and with which votes here and on the peer.
     since: Option<(Duration, [u32; 2])>,
+    /// Whether this Corosync has had a quorum.
+    had_quorum: bool,
     asked_peer: Option<Duration>,
     ordered_resume: Option<Duration>,
     /// What was last read, and until when it holds.
@@ -84,8 +86,10 @@ impl Keeper for Quorum {
             return Ok(None);
         };
         let Some((device, votes)) = self.read_votes(cx)? else {
+            self.had_quorum = false;
             return Ok(None);
         };
+        self.had_quorum |= votes.quorate;
         let is_uneven = votes.peer().is_some() && !votes.are_even();
         // Votes that change show that the peer's agent is at work.
         let tally = [votes.own(), votes.peer().unwrap_or_default()].map(|member| member.votes);
@@ -98,6 +102,10 @@ impl Keeper for Quorum {
         let needs_witness = votes.quorate && votes.peer().is_none() && !votes.is_last_node();
         Ok(Some(View {
             is_fencing: has_only_copy && needs_witness && is_fencing(cx),
+            is_reset_overdue: self.had_quorum
+                && !votes.quorate
+                && waited >= RESET_AFTER
+                && is_controller_stuck(cx),
             is_witness_waived: votes.are_even()
                 && quorum::is_witness_waived(runner).map_err(Error::local)?,
             has_only_copy,
@@ -144,6 +152,7 @@ impl Keeper for Quorum {
             Step::CountWitness => quorum::count_witness(runner),
             Step::StartDevice => quorum::start_device(runner),
             Step::StopDevice => quorum::stop_device(runner),
+            Step::Reset => return super::stall::reset(cx),
             Step::AskPeer => return self.ask_peer(cx),
             Step::PausePeer => return pause_peer(cx),
             Step::ResumePeer => return self.resume_peer(cx),
@@ -174,6 +183,14 @@ fn is_fencing(cx: &Context<'_>) -> bool {
         }
         Err(error) => !matches!(error, query::Error::NotRunning(_)),
     }
+}
+
+/// Whether Pacemaker would reset this node, and still counts it as a member with a quorum.
+fn is_controller_stuck(cx: &Context<'_>) -> bool {
+    fence::local_cib(cx.outside.runner, COMMAND).is_ok_and(|cib| {
+        let is_member = cib.peer_state(cx.node_name()) == PeerMembership::Online;
+        cib.resets_without_quorum && cib.quorum == Some(true) && is_member
+    })
 }
 
 /// `None` unless Corosync runs. The device is left to systemd while that has a job for one of the two.

@@ -187,8 +187,8 @@ fn find_disk(cx: &Context<'_>) -> Option<disk::Disk> {
     (cx.outside.find_device)(cx.paths, &cx.config.volume).map(|found| found.disk)
 }
 
-/// Acts like a power cut, since a shutdown would wait for the disk. Only the journal is flushed, which has the reason.
-fn reset(cx: &Context<'_>) -> Result<(), Error> {
+/// Acts like a power cut, since a shutdown would wait for what hangs. Only the journal is flushed, which has the reason.
+pub(super) fn reset(cx: &Context<'_>) -> Result<(), Error> {
     let flush = Call::new("journalctl", JOURNAL_TIMEOUT).args(["--sync"]);
     let _ = succeed(cx.outside.runner, &flush);
     let trigger = cx.paths.at(Path::new("/proc/sysrq-trigger"));

@@ -388,3 +388,61 @@ fn a_node_outweighs_its_peer_only_after_the_votes_have_long_been_the_same_and_in
     keeper.take(&Step::OutweighPeer(3), &cx).unwrap();
     assert_eq!(read_votes(&node, COMMAND).unwrap().own().votes, 3);
 }
+
+/// A node whose Corosync may have lost its quorum, with this CIB.
+#[derive(Debug)]
+struct CutOff<'a> {
+    node: &'a dyn Runner,
+    is_quorate: bool,
+    cib: &'a str,
+}
+
+impl Runner for CutOff<'_> {
+    fn run(&self, call: &Call) -> Result<Output, two_node_ha_command::Error> {
+        if call.to_string().starts_with("cibadmin") {
+            return Scripted::new().answer("", 0, self.cib).run(call);
+        }
+        let mut output = self.node.run(call)?;
+        if !self.is_quorate {
+            let said = String::from_utf8_lossy(&output.stdout).replace("Yes", "No");
+            output.stdout = said.into();
+        }
+        Ok(output)
+    }
+
+    fn read(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+        self.node.read(path)
+    }
+}
+
+#[test]
+fn a_reset_is_overdue_only_where_a_working_pacemaker_would_have_made_it() {
+    let stuck = include_str!("../../../crates/pacemaker/tests/fixtures/cib.2.1.5.xml")
+        .replace("alpha", "haone")
+        .replace(r#"policy" value="stop""#, r#"policy" value="suicide""#);
+    for (had_quorum, (word, other), is_due) in [
+        (true, ("", ""), true),
+        (false, ("", ""), false),
+        (true, ("suicide", "stop"), false),
+        (true, (r#"have-quorum="1""#, r#"have-quorum="0""#), false),
+        (true, (r#"crmd="online""#, r#"crmd="offline""#), false),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let (config, paths) = lay_out(root.path(), 0);
+        let (place, pair) = (Place::new(&config, &paths), Pair::after_loss());
+        let (node, peer, mut keeper) = (pair.on(0), pair.on(1), Quorum::default());
+        let cib = &stuck.replace(word, other);
+        let looks = [(had_quorum, 0), (false, 10), (false, 12)].map(|(is_quorate, second)| {
+            let runner = CutOff {
+                node: &node,
+                is_quorate,
+                cib,
+            };
+            let outside = place.outside(&runner, &peer);
+            let mut cx = place.context(&outside);
+            cx.now = Duration::from_secs(second);
+            keeper.observe(&cx).unwrap().unwrap().is_reset_overdue
+        });
+        assert_eq!(looks, [false, false, is_due], "{had_quorum} {other}");
+    }
+}

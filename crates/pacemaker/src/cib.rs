@@ -26,6 +26,8 @@ pub struct Cib {
     pub fencing_enabled: bool,
     /// `maintenance-mode`
     pub maintenance_mode: bool,
+    /// Whether `no-quorum-policy` has a node that loses its quorum reset itself.
+    pub resets_without_quorum: bool,
     /// The configured cluster nodes.
     pub nodes: Vec<CibNode>,
     /// The DC's record of each node.
@@ -150,6 +152,9 @@ pub fn parse_cib(xml: &str) -> Result<Cib, Error> {
             .boolean(&["fencing-enabled", "stonith-enabled"])
             .unwrap_or(true),
         maintenance_mode: properties.boolean(&["maintenance-mode"]).unwrap_or(false),
+        resets_without_quorum: (properties.0.iter())
+            .find(|(name, _)| *name == "no-quorum-policy")
+            .is_some_and(|(_, policy)| ["suicide", "fence"].contains(policy)),
         nodes: children(child(configuration, "nodes")?, "node")
             .filter(|node| matches!(node.attribute("type"), None | Some("member" | "normal")))
             .map(|node| {

@@ -57,7 +57,7 @@ mod tests {
             commands("First configuration"),
             [
                 "two-node-ha check",
-                "two-node-ha init --ssh admin@hatwo",
+                "two-node-ha init --ssh ubuntu@hatwo",
                 "two-node-ha doctor"
             ]
         );

@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn each_block_is_either_typed_or_marked_as_not_tested() {
-        let typed = (4..=9).flat_map(list_blocks).count();
+        let typed = (4..=10).flat_map(list_blocks).count();
         let marked = PAGE
             .lines()
             .filter(|line| line.starts_with("# On ") && line.contains("(not tested"));

@@ -129,6 +129,7 @@ impl Exploration {
             has_waited,
             peer_agent: PeerAgent::Helps,
             is_pause_deferred: false,
+            is_reset_overdue: false,
             resume: Resume::Needless,
         };
         match decide(&Some(view)) {

@@ -17,6 +17,9 @@ pub const EXPECTED: u32 = 3;
 /// The votes that are a quorum of those.
 pub const QUORUM: u32 = 2;
 
+/// How long pacemaker-controld gets to reset a node that has lost its quorum. One that works does so at once.
+pub const RESET_AFTER: Duration = Duration::from_secs(2);
+
 const SOON: Duration = Duration::from_secs(1);
 /// No event tells of a peer that joins Corosync, or leaves it while its DRBD is down.
 const LATER: Duration = Duration::from_secs(3);
@@ -107,6 +110,8 @@ pub struct View {
     pub is_drbd_apart: bool,
     /// Whether Pacemaker has lost the peer, and has yet to fence it.
     pub is_fencing: bool,
+    /// Whether this node lost its quorum [`RESET_AFTER`] ago, and Pacemaker, which resets a node for that, has not noticed.
+    pub is_reset_overdue: bool,
     /// Whether `two-node-ha alone` is asking the witness.
     pub has_consent: bool,
     /// Whether this node has been without a quorum, or the votes uneven, for so long that the witness or the peer's agent
@@ -150,6 +155,7 @@ pub enum Step {
     PausePeer,
     ResumePeer,
     ForgetResume,
+    Reset,
 }
 
 impl super::Step for Step {
@@ -165,6 +171,7 @@ impl super::Step for Step {
             Self::PausePeer => "stop the peer's Corosync and Pacemaker, if the maintenance goes on",
             Self::ResumePeer => "start the peer's Corosync and Pacemaker, if they are paused",
             Self::ForgetResume => "forget that the peer has missed `maintenance off`",
+            Self::Reset => "reset this node",
         }
         .into()
     }
@@ -246,7 +253,12 @@ fn decide_together(view: &View) -> Next<Step> {
 fn decide_alone(view: &View) -> Next<Step> {
     let View { votes, device, .. } = view;
     let wait = |why: &str, pause| Next::Wait(why.into(), pause);
-    if votes.is_last_node() {
+    if view.is_reset_overdue && !votes.quorate {
+        take(
+            Step::Reset,
+            "it has lost its quorum, pacemaker-controld hangs, and the peer is about to replace its pods",
+        )
+    } else if votes.is_last_node() {
         wait(
             "this is the last node: it needs no witness until its peer is back",
             LATER,

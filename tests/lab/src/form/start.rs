@@ -79,7 +79,8 @@ pub fn first_init(lab: &Lab) -> Result<()> {
                 true => format!("{command} --yes"),
                 false => command.to_owned(),
             };
-            let (of_admin, of_root) = (server::add_agent(&line), line.replace("admin@", "root@"));
+            let of_admin = server::add_agent(&line.replace("ubuntu@", "admin@"));
+            let of_root = line.replace("ubuntu@", "root@");
             let words: Vec<&str> = match is_server {
                 true => vec![server::AS_ADMIN, &of_admin],
                 false => of_root.split(' ').collect(),

@@ -135,7 +135,7 @@ pub fn finish_upgrade(lab: &Lab) -> Result<()> {
             "the replication is not encrypted"
         );
     }
-    let wait = "crm_resource --wait && crm_mon -1 | grep 'ocf:two-node-ha:volume.*Started'";
+    let wait = "crm_resource --wait && crm_mon -1 | grep 'ocf:two-node-ha:volume.*Started' && ! crm_mon -1R | grep ocf:linbit";
     lab.sh(voter, wait, SETTLE)?;
     ensure!(
         before == database(lab, voter)?,

@@ -1,19 +1,46 @@
-//! The spare's pacemaker-controld hangs, which is the program that resets a node without a quorum.
+//! A node's pacemaker-controld hangs, which is the program that resets a node without a quorum.
 
 use super::cannot_take_over::wait_for_status;
 use super::witness_decides::start_writer;
 use super::{COMMAND, SETTLE, Scenario, Stage, switch_on, whole_again};
 use crate::client::Lab;
 use crate::cluster::Node;
+use crate::progress::seconds;
 use crate::wait::{self, Seen};
 use anyhow::{Result, ensure};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "controller-hangs",
     proves: "a spare whose pacemaker-controld hangs is reset, and does not take over from a voter that has written on without it",
     run,
 };
+
+pub const CUT_OFF: Scenario = Scenario {
+    name: "hung-and-cut-off",
+    proves: "a voter that is cut off while its pacemaker-controld hangs is reset before the spare counts it as fenced",
+    run: cut_off,
+};
+
+fn cut_off(stage: &mut Stage) -> Result<()> {
+    let lab = &stage.lab;
+    let voter = super::copies_are_trusted(lab)?;
+    wait_for_status(lab, voter, 0, "can take over")?;
+    let (spare, before, writer) = (voter.peer(), lab.status()?, start_writer(stage)?);
+    lab.sh(voter, "kill -STOP $(pgrep pacemaker-contr)", COMMAND)?;
+    let began = Instant::now();
+    lab.partition(Some(voter))?;
+    lab.wait_off(voter, SETTLE)?;
+    eprintln!("measured: reset after {}", seconds(began.elapsed()));
+    let role = lab.sh(spare, "drbdadm role r0", COMMAND)?;
+    ensure!(role.starts_with("Secondary"), "{spare} was {role} by then");
+    writer.wait_after(SystemTime::now(), SETTLE)?;
+    lab.heal()?;
+    switch_on(lab, voter)?;
+    whole_again(lab, spare, &before, 0)?;
+    stage.acks.extend(writer.stop());
+    stage.check_writes()
+}
 
 fn run(stage: &mut Stage) -> Result<()> {
     let lab = &stage.lab;

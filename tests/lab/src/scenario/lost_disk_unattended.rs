@@ -61,7 +61,7 @@ fn expect_unserved_and_repair(stage: &mut Stage, voter: Node, clients: Clients) 
         COMMAND,
     )?;
     ensure!(
-        seen.starts_with("inactive\nahead\n") && seen.contains("unreachable"),
+        seen.starts_with("inactive\nahead") && seen.contains("unreachable"),
         "the agent, the lead and the rules on {voter}: {seen}"
     );
     let repair = format!(

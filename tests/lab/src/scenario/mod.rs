@@ -191,7 +191,7 @@ impl Scenario {
 
 /// All of them, in the order in which they are taken: what the product is for comes first, and long
 /// ones before short ones, so that all lanes end at about the same time.
-pub static SCENARIOS: [Scenario; 217] = [
+pub static SCENARIOS: [Scenario; 218] = [
     first_start::SCENARIO,
     tutorial::SCENARIO,
     power_cut::SCENARIO,
@@ -382,6 +382,7 @@ pub static SCENARIOS: [Scenario; 217] = [
     view::NO_PROGRAMS,
     view::LOST_SOURCES,
     controller_hangs::SCENARIO,
+    controller_hangs::CUT_OFF,
     witness_stale::STALE,
     witness_stale::LAST,
     witness_unconfirmed::UNWATCHED,

@@ -167,7 +167,8 @@ const WITHOUT_NETWORK: [&str; 3] = [
 ];
 
 /// Scenarios about the witness. They are skipped in a lab without one.
-const NEED_WITNESS: [&str; 27] = [
+const NEED_WITNESS: [&str; 28] = [
+    controller_hangs::CUT_OFF.name,
     super::voter_stays::HUNG_SPARE.name,
     super::voter_stays::STARVED.name,
     super::voter_stays::LOSSY_LINK.name,

@@ -29,7 +29,7 @@ fn run(stage: &mut Stage) -> Result<()> {
     wait_for_verdict(lab, Node::Two, "True")?;
     switch_on(lab, Node::One)?;
     whole_again(lab, Node::Two, &before, usize::from(!lab.snap().witness))?;
-    follow(lab, 9)?;
+    [9, 10].into_iter().try_for_each(|step| follow(lab, step))?;
     application::settle(lab)?;
     clients.finish(stage, "the tutorial's plug")
 }

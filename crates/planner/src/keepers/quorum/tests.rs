@@ -32,6 +32,7 @@ fn next(votes: Votes, change: impl FnOnce(&mut View)) -> Next<Step> {
         has_waited: false,
         peer_agent: PeerAgent::Helps,
         is_pause_deferred: false,
+        is_reset_overdue: false,
         resume: Resume::Needless,
     };
     change(&mut view);
@@ -185,4 +186,16 @@ fn the_votes_do_not_wait_for_a_resume() {
     assert_eq!(step(without_quorum(), due), Some(Step::StopDevice));
     assert_eq!(step(count(1, None), due), None);
     assert_eq!(step(count(2, Some(1)), due), Some(Step::EvenVotes));
+}
+
+#[test]
+fn only_a_node_that_is_alone_without_a_quorum_is_reset_in_pacemakers_place() {
+    let overdue = |view: &mut View| view.is_reset_overdue = true;
+    assert_eq!(step(without_quorum(), overdue), Some(Step::Reset));
+    assert_ne!(
+        step(without_quorum(), |view| view.has_waited = true),
+        Some(Step::Reset)
+    );
+    assert_eq!(step(count(1, None), overdue), None);
+    assert_eq!(step(count(1, Some(1)), overdue), None);
 }

@@ -61,6 +61,7 @@ pub fn events(world: &World, mutant: Mutant, next: &mut Vec<Next>) {
             has_waited: mine.cut_off || !asks_witness(world, n, mutant),
             peer_agent: PeerAgent::Helps,
             is_pause_deferred: false,
+            is_reset_overdue: false,
             is_drbd_apart: false,
             resume: crate::keepers::quorum::Resume::Needless,
         };
