@@ -14,7 +14,7 @@ pub fn configure(lab: &Lab, more: Option<&str>) -> Result<()> {
         Some(more) => format!("cp -p {file} {before}; cat >>{file} <<'END'\n{more}\nEND"),
         None => format!("mv {before} {file}"),
     };
-    let script = format!("{change}\ntwo-node-ha apply --yes");
+    let script = format!("{change}\nsync; two-node-ha apply --yes");
     NODES
         .iter()
         .try_for_each(|node| lab.sh(*node, &script, SETTLE).map(drop))
