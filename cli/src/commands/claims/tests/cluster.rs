@@ -245,9 +245,12 @@ impl Cluster {
 
     fn write_row(&self) {
         let (mut mounted, path) = (self.mounted.borrow_mut(), self.find_path());
-        if let (None, Some(_), Some(pod)) =
-            (&*mounted, &path, self.objects.borrow_mut().pods.first_mut())
-        {
+        let mut objects = self.objects.borrow_mut();
+        let own = objects
+            .pods
+            .iter_mut()
+            .find(|pod| pod["metadata"]["name"] == "db");
+        if let (None, Some(_), Some(pod)) = (&*mounted, &path, own) {
             (*mounted, pod["spec"]["nodeName"]) = (path, "haone".into());
         }
         if let Some(directory) = &*mounted {
