@@ -37,6 +37,11 @@ fn run(stage: &mut Stage) -> Result<()> {
     refusals(lab, voter, &command)?;
     both(|node| {
         set_containerd_up(lab, node)?;
+        type_with_workloads(
+            lab,
+            node,
+            "ctr -n k8s.io images tag localhost/lab:1 localhost/mine:1; k8s kubectl annotate node $(hostname) --overwrite owner=me",
+        )?;
         lab.sh(
             node,
             &format!("echo --v={} >>{SETTINGS}", node.number()),
@@ -133,6 +138,14 @@ fn set_containerd_up(lab: &Lab, node: Node) -> Result<()> {
     lab.sh(node, &script, COMMAND).map(drop)
 }
 
+/// Without workloads there is no real containerd, and no Node.
+fn type_with_workloads(lab: &Lab, node: Node, line: &str) -> Result<()> {
+    match lab.snap().workloads {
+        true => runbook::typed(lab, node, line, SETTLE).map(drop),
+        false => Ok(()),
+    }
+}
+
 /// The runbook's command, with the lab's addresses.
 fn command() -> Result<String> {
     let mut all = runbook::commands(ENTRY).into_iter();
@@ -197,6 +210,9 @@ fn without_the_old_addresses(lab: &Lab, node: Node) -> Result<()> {
     );
     lab.sh(node, &mine, COMMAND)
         .with_context(|| format!("{node} has lost containerd's configuration, or a file"))?;
+    let own = "ctr -n k8s.io run --rm localhost/mine:1 mine sleep 0; k8s kubectl describe node $(hostname) | grep 'owner: me'";
+    type_with_workloads(lab, node, own)
+        .with_context(|| format!("{node} has lost an image or an annotation"))?;
     let peer = node.peer();
     for path in [
         format!("to {}", peer.address()),
