@@ -411,6 +411,24 @@ fn a_volume_moves_only_to_a_disk_that_is_free_and_only_by_itself() {
 }
 
 #[test]
+fn a_new_machine_gets_the_password_of_the_repository_for_root_alone() {
+    use std::os::unix::fs::MetadataExt as _;
+    let on = world::On::new(world::World::well(), typing::typed);
+    let backup = "backup = { repository = '/mnt/nas', password_file = '/etc/password' }";
+    let toml = format!("{backup}\n{}", *world::TOML);
+    {
+        let voter = &new_machine(&on).world().machines[0];
+        voter.write(two_node_ha_config::PATH, &toml);
+        std::fs::write(voter.paths.accepted(), &toml).unwrap();
+        voter.write("/etc/password", "secret");
+    }
+    typing::typed(&on, "replace hatwo --yes").unwrap();
+    let file = on.world().machines[1].at("/etc/password");
+    assert_eq!(std::fs::read(&file).unwrap(), b"secret");
+    assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
+}
+
+#[test]
 fn each_command_is_explored_unless_there_is_a_reason() {
     let leave_the_pair_alone =
         "check render doctor status plan timeline backup compact metrics notify peer completions";

@@ -377,7 +377,7 @@ fn lose_during_resync(stage: &mut Stage, volume: &Volume) -> Result<()> {
     clients.stop();
     let give_up = format!("two-node-ha alone --give-up {lost} --yes");
     expect_refusal(lab, partial, &give_up, "no usable copy")?;
-    let list = format!("two-node-ha copies list | grep -o '{resource}-[0-9][0-9A-Z]*' | head -1");
+    let list = format!("two-node-ha copies list | grep -o '{resource}-[0-9][0-9A-Z]*' | tail -1");
     let name = lab.sh(partial, &list, COMMAND)?;
     let entry = runbook::commands("The disk with the newest data has failed");
     let way = entry
