@@ -7,6 +7,7 @@ use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 use two_node_ha_host::snap::membership::k8s::shield;
 use two_node_ha_host::snap::membership::{self, Here, JoinSettings, SNAP};
 use two_node_ha_host::snap::{self, members};
+use two_node_ha_host::systemd::repeat_if_canceled;
 use two_node_ha_host::{holder, lock, wait};
 use two_node_ha_planner::plan::READY_TO_JOIN;
 
@@ -105,10 +106,13 @@ impl Node<'_> {
             .restore_overwritten(self.paths)
             .map_err(|error| error.to_string())?
         {
-            true => self.run(
-                "systemctl",
-                &["try-restart", &self.config.k8s.unit("containerd")],
-            ),
+            // The agent stops the services of a node that has joined, to make it the spare.
+            true => repeat_if_canceled(|| {
+                self.run(
+                    "systemctl",
+                    &["try-restart", &self.config.k8s.unit("containerd")],
+                )
+            }),
             false => Ok(()),
         }
     }
