@@ -75,6 +75,7 @@ fn check(fencing: Fencing) {
     if is_thorough() {
         let further = Search {
             most_faults: 4,
+            assumptions: &[&ALL[..], &[Assumption::AgentIsPrompt]].concat(),
             checks_debts: false,
             ..search
         };
@@ -195,13 +196,15 @@ fn without_the_guard_of_a_promotion_a_fourth_fault_loses_a_write() {
     if !is_thorough() {
         return two_node_ha_sample::skip::report("`make test-all` runs it");
     }
-    let search = Search {
-        faults: &[DiskFails, GoesOnStandby],
-        most_faults: 4,
-        checks_debts: false,
-        ..prepare(Fencing::Devices, Mutant::PromotesUnguarded)
-    };
-    assert!(is_loss(explore(&search)));
+    for (mutant, loses) in [(Mutant::PromotesUnguarded, true), (Mutant::None, false)] {
+        let search = Search {
+            faults: &[DiskFails, GoesOnStandby],
+            most_faults: 4,
+            checks_debts: false,
+            ..prepare(Fencing::Devices, mutant)
+        };
+        assert_eq!(is_loss(explore(&search)), loses, "{mutant:?}");
+    }
 }
 
 fn expect_loss_without(dropped: Assumption) {
