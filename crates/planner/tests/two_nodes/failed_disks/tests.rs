@@ -4,6 +4,8 @@
 
 use std::time::Instant;
 
+use two_node_ha_drbd::lead::Lead;
+
 use super::super::model::N;
 use super::assumptions::{ALL, Assumption};
 use super::events::Event::{
@@ -192,18 +194,15 @@ fn without_any_one_safeguard_a_write_is_lost() {
 }
 
 #[test]
-fn without_the_guard_of_a_promotion_a_fourth_fault_loses_a_write() {
-    if !is_thorough() {
-        return two_node_ha_sample::skip::report("`make test-all` runs it");
-    }
-    for (mutant, loses) in [(Mutant::PromotesUnguarded, true), (Mutant::None, false)] {
-        let search = Search {
-            faults: &[DiskFails, GoesOnStandby],
-            most_faults: 4,
-            checks_debts: false,
-            ..prepare(Fencing::Devices, mutant)
-        };
-        assert_eq!(is_loss(explore(&search)), loses, "{mutant:?}");
+fn only_the_guard_of_a_promotion_keeps_a_copy_that_is_behind_from_serving_once_its_peer_is_fenced()
+{
+    for (mutant, voter) in [(Mutant::PromotesUnguarded, Some(1)), (Mutant::None, None)] {
+        let search = prepare(Fencing::Devices, mutant);
+        let mut world = search.start.apply(LosesPower, 0, mutant).unwrap();
+        world.nodes[1].record = Some(Lead::Behind);
+        let (world, story) = search.settle(world, &[Event::Fences, Event::Promotes]);
+        let primary = world.nodes.iter().position(|node| node.is_primary());
+        assert_eq!(primary, voter, "{story}");
     }
 }
 
