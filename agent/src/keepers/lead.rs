@@ -73,7 +73,7 @@ impl Lead {
             is_isolated: self
                 .isolated
                 .and_then(|(is, after)| (after == io_errors).then_some(is))
-                .filter(|_| !paths.isolated_unasked().exists()),
+                .filter(|_| !paths.isolation_mark().exists()),
             is_unfenced: fencing.mode == two_node_ha_config::FencingMode::None
                 && !fencing.promote_without_fencing,
             cluster: None,
@@ -96,7 +96,7 @@ impl Lead {
         let after = cx.board.io_errors.load(Ordering::SeqCst);
         let change = if is { isolation::begin } else { isolation::end };
         self.isolated = None;
-        let _ = remove_file_if_there(&cx.paths.isolated_unasked());
+        let _ = remove_file_if_there(&cx.paths.isolation_mark());
         change(cx.outside.runner, peer).map_err(Error::local)?;
         self.isolated = Some((is, after));
         Ok(())

@@ -141,9 +141,9 @@ impl Paths {
         self.run_of_volume().join("started-without-disk")
     }
 
-    /// The mark of a DRBD resource that its resource agent has isolated, until the agent has taken note of that.
+    /// Exists from an isolation by `ocf:two-node-ha:drbd` until the keeper of the lead has taken note of it.
     #[must_use]
-    pub fn isolated_unasked(&self) -> PathBuf {
+    pub fn isolation_mark(&self) -> PathBuf {
         self.run_of_volume().join("isolated")
     }
 

@@ -53,7 +53,7 @@ pub fn keep(
     let isolated = peer.map_or(Ok(()), |peer| {
         isolation::begin(runner, SocketAddr::new(peer.drbd_address, config.drbd.port))
             .map_err(|error| error.to_string())?;
-        let mark = paths.isolated_unasked();
+        let mark = paths.isolation_mark();
         (mark.parent().map_or(Ok(()), private_directory))
             .and_then(|()| atomic::replace(&mark, b""))
             .map_err(|error| format!("writing {}: {error}", mark.display()))
