@@ -13,8 +13,10 @@ use crate::journal::{self, Record, epoch};
 use crate::places::Places;
 use crate::release::Release;
 use crate::scenario::cannot_take_over::wait_for_status;
-use crate::scenario::{COMMAND, Length, SETTLE, Stage, copies_are_trusted, orderly_end, unplugged};
-use crate::{artefacts, released, up, witness};
+use crate::scenario::{
+    COMMAND, Length, SETTLE, Stage, copies_are_trusted, orderly_end, unfit_voter, unplugged,
+};
+use crate::{artefacts, released, unfit, up, witness};
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -38,6 +40,8 @@ pub enum Fault {
     Outlet,
     /// The voter's plug, with a management controller that dies with it
     Controller,
+    /// The voter's root disk fills up, and its kubelet evicts PostgreSQL
+    Sick,
 }
 
 /// The last three need the pod network.
@@ -164,6 +168,10 @@ fn repeat(
         application::lead(lab, voter)?;
         wait_for_status(lab, voter, 0, "can take over")?;
         runs.add(side, fault, &measure(stage, fault, struck)?)?;
+        if fault == Fault::Sick {
+            stage.lab.sh(struck, unfit::FULL_DISK.cure, SETTLE)?;
+            unfit_voter::prepare(&stage.lab)?;
+        }
         bring_back(&stage.lab, struck)?;
         stage.settle()?;
     }
@@ -209,6 +217,10 @@ pub(super) fn measure(stage: &mut Stage, fault: Fault, struck: Node) -> Result<V
             let command = format!("{fault:?}").to_lowercase();
             lab.run(struck, &["systemctl", &command], COMMAND)?;
             orderly_end::wait_for_end(lab, struck, &command)?;
+        }
+        Fault::Sick => {
+            lab.sh(struck, unfit::FULL_DISK.cause, SETTLE)?;
+            clerk.wait_for_row(survivor, SystemTime::now())?;
         }
         _ => drop(lab.cut(struck)?),
     }

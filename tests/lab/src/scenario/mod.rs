@@ -132,7 +132,7 @@ mod tutorial;
 pub mod two_outlets;
 mod typo;
 mod unfit_stays;
-mod unfit_voter;
+pub mod unfit_voter;
 mod unfit_weighed;
 pub mod unplugged;
 mod updates;

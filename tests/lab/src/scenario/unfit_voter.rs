@@ -81,7 +81,7 @@ pub(super) fn read_move(lab: &Lab, node: Node) -> Result<Option<Value>> {
 }
 
 /// Waits until both nodes count as fit, and no earlier move delays the next.
-pub(super) fn prepare(lab: &Lab) -> Result<Node> {
+pub fn prepare(lab: &Lab) -> Result<Node> {
     for node in NODES {
         if read_move(lab, node)?.is_some() {
             lab.sh(node, "two-node-ha clear", SETTLE)?;
