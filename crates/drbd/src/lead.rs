@@ -120,6 +120,15 @@ pub fn follow_failure(last: Option<Lead>, sides: &Sides) -> Option<Lead> {
     }
 }
 
+/// The lead as the peer is told it. An outdated copy is not ahead: its lead has ended, and the record is late.
+#[must_use]
+pub fn report(lead: Option<Lead>, sides: &Sides) -> Option<Lead> {
+    match lead {
+        Some(Lead::Ahead) if sides.own == DiskState::Outdated => Some(Lead::Behind),
+        _ => lead,
+    }
+}
+
 /// The lead once fence-peer lets this node go on alone.
 #[must_use]
 pub fn go_alone(last: Option<Lead>) -> Lead {
@@ -132,10 +141,11 @@ pub fn forbids_promotion(lead: Option<Lead>, sides: &Sides) -> bool {
     lead == Some(Lead::Behind) && sides.peer == DiskState::DUnknown
 }
 
-/// Whether a node that lacks its copy must keep DRBD from reaching the peer.
+/// Whether a node that lacks its copy must keep DRBD from reaching the peer. A copy can become current and go on alone
+/// without any handler, so "behind" counts only where something else confirms it: a connection, or the peer's record.
 #[must_use]
-pub fn needs_isolation(lead: Option<Lead>) -> bool {
-    lead.is_some_and(|lead| lead != Lead::Behind)
+pub fn needs_isolation(lead: Option<Lead>, is_confirmed: bool) -> bool {
+    lead.is_some_and(|lead| lead != Lead::Behind || !is_confirmed)
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ pub fn record_failure(call: &Call, settings: &Settings) -> Option<Lead> {
         Some(Lead::Even | Lead::Behind) | None => read_sides(call, settings),
         Some(Lead::Ahead | Lead::Chosen) => None,
     };
+    let is_connected = sides.as_ref().is_some_and(|sides| sides.is_connected);
     let now = sides.map_or(last, |sides| lead::follow_failure(last, &sides));
     let peer = settings.config().and_then(|config| {
         Some(SocketAddr::new(
@@ -60,7 +61,7 @@ pub fn record_failure(call: &Call, settings: &Settings) -> Option<Lead> {
             config.drbd.port,
         ))
     });
-    if let Some(peer) = peer.filter(|_| lead::needs_isolation(now)) {
+    if let Some(peer) = peer.filter(|_| lead::needs_isolation(now, is_connected)) {
         if let Err(error) = isolation::begin(&Programs::new(&call.root), peer) {
             complain(call, &error);
         }

@@ -50,6 +50,12 @@ impl Subject<'_> {
         let Self { here, peer, .. } = self;
         let replace =
             format!("Once a new disk is in its place, on {peer}: `two-node-ha replace {here}`");
+        let back_or_give_up = || {
+            format!(
+                "If the disk can be brought back, do that and reboot {here}. To give those writes up, on {peer}: `{} --give-up {here}`. {replace}",
+                self.config.volume.kind().command("alone")
+            )
+        };
         // The peer was promoted without a person, as `fencing.promote_without_fencing` allows.
         let is_undecided = |view: &View| {
             view.has_lost_writes() && view.peer.is_some_and(|peer| peer.lead == Some(Lead::Ahead))
@@ -57,10 +63,11 @@ impl Subject<'_> {
         let (how, remedy) = match (stall, view.filter(|view| view.own.copy == OwnCopy::Failed)) {
             _ if view.as_ref().is_some_and(is_undecided) => (
                 format!(" had writes that {peer} has gone on without, so DRBD stays disconnected"),
-                format!(
-                    "If the disk can be brought back, do that and reboot {here}. To give those writes up, on {peer}: `{} --give-up {here}`. {replace}",
-                    self.config.volume.kind().command("alone")
-                ),
+                back_or_give_up(),
+            ),
+            _ if view.as_ref().is_some_and(View::is_contradicted) => (
+                format!(" may have had writes that {peer}'s copy lacks, so DRBD stays disconnected"),
+                back_or_give_up(),
             ),
             (Some(stall @ Stall::Detached(_)), _) => (
                 format!(" {stall}"),

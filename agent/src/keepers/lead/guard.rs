@@ -49,7 +49,8 @@ pub fn keep(
     }
     let has_failed = moment == Moment::AfterFailedStart;
     let own = holding::find(paths, config, (recorded, drbd.as_ref()), has_failed);
-    let peer = config.peer_node().filter(|_| own.lacks_needed_copy());
+    let is_connected = drbd.as_ref().is_some_and(Resource::peer_connected);
+    let peer = (config.peer_node()).filter(|_| own.lacks_needed_copy(is_connected));
     let isolated = peer.map_or(Ok(()), |peer| {
         isolation::begin(runner, SocketAddr::new(peer.drbd_address, config.drbd.port))
             .map_err(|error| error.to_string())?;

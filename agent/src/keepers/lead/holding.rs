@@ -4,7 +4,7 @@ use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::Config;
 use two_node_ha_copies::unconfirmed::is_only_current_copy;
 use two_node_ha_copies::{generation_on, lead as record};
-use two_node_ha_drbd::lead::{Lead, Sides, follow, follow_failure};
+use two_node_ha_drbd::lead::{Lead, Sides, follow, follow_failure, report};
 use two_node_ha_drbd::{ConnectionState, DiskState, Resource, query};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::lead::{Holding, OwnCopy};
@@ -59,7 +59,9 @@ pub(super) fn find(
     let copy = match sides.own {
         DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated => OwnCopy::Attached,
         // A resync is not kept waiting for a read.
-        DiskState::Inconsistent if lead == Some(Lead::Behind) => OwnCopy::Partial,
+        DiskState::Inconsistent if lead == Some(Lead::Behind) && sides.is_connected => {
+            OwnCopy::Partial
+        }
         DiskState::Inconsistent => match read_metadata() {
             Some(own) if own.just_created => OwnCopy::Empty,
             Some(_) | None => OwnCopy::Partial,
@@ -90,5 +92,7 @@ pub fn read(
     let last = board.lead_view(volume.kind());
     let has_failed = last.is_some_and(|view| view.own.copy == OwnCopy::Failed);
     let drbd = state.resource(&volume.resource);
-    Ok(find(paths, config, (recorded, drbd), has_failed))
+    let own = find(paths, config, (recorded, drbd), has_failed);
+    let lead = drbd.map_or(own.lead, |drbd| report(own.lead, &Sides::of(drbd)));
+    Ok(Holding { lead, ..own })
 }

@@ -261,7 +261,8 @@ fn before_pacemaker_starts_a_node_is_isolated_if_it_is_ahead_or_cannot_read_its_
         (Ahead, true, true),
         (Even, false, true),
         (Even, true, false),
-        (Behind, false, false),
+        (Behind, false, true),
+        (Behind, true, false),
     ] {
         let mut node = Node::new(lead);
         if !has_disk {
@@ -417,11 +418,40 @@ fn the_resource_agent_records_before_a_stop_and_isolates_only_a_node_that_lacks_
     assert_eq!(node.guard(unattached, AfterFailedStart), ["rule add"]);
     fs::remove_file(node.disk()).unwrap();
     assert_eq!(node.guard(DOWN, BeforeStart), ["rule add"]);
-    assert!(
-        Node::new(Behind)
-            .guard(unattached, AfterFailedStart)
-            .is_empty()
-    );
+    let behind = Node::new(Behind);
+    assert_eq!(behind.guard(unattached, AfterFailedStart), ["rule add"]);
+    let connected = "Secondary Diskless Connected UpToDate";
+    assert!(behind.guard(connected, BeforeStart).is_empty());
+}
+
+#[test]
+fn a_lost_disk_that_both_nodes_records_leave_in_doubt_is_given_up_by_a_person() {
+    let unattached = "Secondary Diskless Connecting DUnknown";
+    for (theirs, is_in_doubt) in [(Behind, true), (Ahead, false)] {
+        let mut node = Node::new(Behind).with_peer(theirs, OwnCopy::Attached);
+        let has_ended = node.settle(unattached).contains(&"rule del".into());
+        let advice = expect_raised("disk-failed", &node.conditions()).advice();
+        assert_eq!(
+            (!has_ended, advice.contains("--give-up haone")),
+            (is_in_doubt, is_in_doubt)
+        );
+    }
+}
+
+#[test]
+fn the_peer_is_not_told_of_a_lead_that_an_outdated_disk_disproves() {
+    for (disk, told) in [("Outdated", Behind), ("Consistent", Ahead)] {
+        let node = Node::new(Ahead);
+        let runner = node.script(&format!("Secondary {disk} Connecting DUnknown"));
+        let Place {
+            paths,
+            config,
+            board,
+            ..
+        } = &node.place;
+        let own = holding::read(paths, config, board, &runner).unwrap();
+        assert_eq!(own.lead, Some(told));
+    }
 }
 
 #[test]

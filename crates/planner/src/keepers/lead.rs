@@ -1,8 +1,8 @@
 //! Keeps an older copy of a volume from being served when the disk with the newer one fails (I16).
 //!
 //! The node records its [`Lead`]. While it lacks its copy, it lets DRBD reach the peer only if that record says that the
-//! peer has every write. If the lost copy was ahead, it also bans the peer's promotion. That lasts until the peer has
-//! those writes, or a person gives them up.
+//! peer has every write, and the peer confirms that. If the lost copy was ahead, it also bans the peer's promotion. That
+//! lasts until the peer has those writes, or a person gives them up.
 
 use std::time::Duration;
 
@@ -50,10 +50,13 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// Whether DRBD must not reach the peer, which may lack writes of the copy that this node has lost.
+    /// Whether DRBD must not reach the peer, which may lack writes of the copy that this node has lost. `is_confirmed`
+    /// is that of [`needs_isolation`].
     #[must_use]
-    pub fn lacks_needed_copy(self) -> bool {
-        self.copy.is_lacking() && needs_isolation(self.lead)
+    pub fn lacks_needed_copy(self, is_confirmed: bool) -> bool {
+        // before-resync-target has recorded "behind" before it let the copy be overwritten.
+        let is_confirmed = is_confirmed || self.copy == OwnCopy::Partial;
+        self.copy.is_lacking() && needs_isolation(self.lead, is_confirmed)
     }
 
     /// The record that is due before Pacemaker starts or stops DRBD. Only the disk may know it then, and the disk may fail at
@@ -126,7 +129,10 @@ impl View {
         match self.own.copy {
             OwnCopy::Attached => false,
             OwnCopy::Idle => self.is_ahead(),
-            OwnCopy::Partial | OwnCopy::Empty | OwnCopy::Failed => self.own.lacks_needed_copy(),
+            // While DRBD is up, a handler or the resource agent has begun the isolation of a copy that is behind.
+            OwnCopy::Partial | OwnCopy::Empty | OwnCopy::Failed => {
+                self.own.lacks_needed_copy(self.is_drbd_up)
+            }
         }
     }
 
@@ -146,16 +152,41 @@ impl View {
     /// Whether a decision depends on the peer's answer.
     #[must_use]
     pub fn needs_peer(&self) -> bool {
-        self.own.copy.is_lacking() && self.own.lead != Some(Lead::Behind)
+        self.own.copy.is_lacking() && self.own.lead != Some(Lead::Behind) || self.is_in_doubt()
     }
 
-    /// Whether the peer's disk has failed too, and neither node has a record of a lead. The metadata on either disk may
-    /// still have one.
+    /// Whether a handler or the resource agent may have isolated DRBD, because nothing has confirmed the record "behind".
+    fn is_in_doubt(&self) -> bool {
+        self.is_drbd_up
+            && self.own.lead == Some(Lead::Behind)
+            && self.own.lacks_needed_copy(self.is_isolated == Some(false))
+    }
+
+    /// Whether such an isolation has to stay.
+    fn awaits_confirmation(&self) -> bool {
+        let confirms =
+            |peer: Holding| peer.copy == OwnCopy::Attached && peer.lead != Some(Lead::Behind);
+        self.is_in_doubt() && !self.peer.is_some_and(confirms)
+    }
+
+    /// Whether both nodes call their own copies the older one, so that the lost copy may be the newer one.
+    #[must_use]
+    pub fn is_contradicted(&self) -> bool {
+        let behind = Holding {
+            copy: OwnCopy::Attached,
+            lead: Some(Lead::Behind),
+        };
+        self.is_in_doubt() && self.peer == Some(behind)
+    }
+
+    /// Whether the records of both nodes leave open which copy is the newer one. The metadata on the disks may still
+    /// know.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
         let is_silent =
             |peer: Holding| peer.copy == OwnCopy::Failed && peer.lead == Some(Lead::Even);
         self.own.lead == Some(Lead::Even) && self.peer.is_some_and(is_silent)
+            || self.peer.is_some() && self.awaits_confirmation()
     }
 
     /// What follows from the peer's state for a node that lacks its copy.
@@ -163,6 +194,7 @@ impl View {
         let theirs = self.peer.and_then(|peer| peer.lead);
         match (self.own.lead, theirs) {
             _ if !self.needs_peer() || self.is_undecided() => None,
+            (Some(Lead::Behind), _) => None,
             // A promoted peer proves nothing: it may have been primary on this node's disk.
             (Some(Lead::Ahead | Lead::Chosen), _) => {
                 (self.own.copy == OwnCopy::Empty && theirs == Some(Lead::Chosen)).then_some((
@@ -246,7 +278,7 @@ pub fn decide(view: &View) -> Next<Step> {
         }
         Some(_) | None => {}
     }
-    if !wants_isolation && view.is_isolated != Some(false) {
+    if !wants_isolation && !view.awaits_confirmation() && view.is_isolated != Some(false) {
         return take(Step::EndIsolation, "no newer copy is missing");
     }
     let is_behind = lead == Some(Lead::Behind);

@@ -55,10 +55,35 @@ fn a_node_without_its_copy_is_isolated_unless_the_peer_has_every_write() {
         }
         assert_eq!(find_step(view(copy, Behind, false)), None);
         assert_eq!(
-            find_step(view(copy, Behind, true)),
+            find_step(answer(view(copy, Behind, true), Some(Ahead))),
             Some(Step::EndIsolation)
         );
     }
+}
+
+#[test]
+fn the_isolation_of_a_lost_copy_that_is_behind_lasts_until_a_peer_with_a_copy_confirms_that() {
+    for copy in [Empty, Failed] {
+        let isolated = view(copy, Behind, true);
+        let lacking = View {
+            peer: Some(view(Failed, Ahead, true).own),
+            ..isolated
+        };
+        for (view, is_contradicted) in [
+            (isolated, false),
+            (lacking, false),
+            (answer(isolated, Some(Behind)), true),
+        ] {
+            assert_eq!(
+                (find_step(view), view.is_contradicted()),
+                (None, is_contradicted)
+            );
+        }
+    }
+    assert_eq!(
+        find_step(view(Partial, Behind, true)),
+        Some(Step::EndIsolation)
+    );
 }
 
 #[test]
@@ -227,7 +252,11 @@ fn drbd_is_started_without_a_failed_disk_that_is_behind_once_pacemaker_has_given
             (view.is_drbd_up, cluster.has_given_up) = (false, true)
         })
     };
-    let down = stop(view(Failed, Behind, false));
+    let down = stop(view(Failed, Behind, true));
+    assert_eq!(
+        find_step(stop(view(Failed, Behind, false))),
+        Some(Step::Isolate)
+    );
     assert_eq!(find_step(down), Some(Step::StartWithoutDisk));
     for other in [
         stop(view(Failed, Even, true)),

@@ -82,7 +82,9 @@ impl World {
             let lead = follow_failure(self.nodes[n].record, &self.read_sides(n)?);
             self.record(n, lead, mutant);
         }
-        if needs_isolation(self.nodes[n].record) && mutant != Mutant::IsolatesLate {
+        if needs_isolation(self.nodes[n].record, self.is_connected())
+            && mutant != Mutant::IsolatesLate
+        {
             self.isolate(n, mutant);
         }
         self.finish_detach(n);

@@ -1,6 +1,6 @@
 //! The keeper of the lead, from the real [`decide()`], and what the keeper of the disk does with one that has returned.
 
-use two_node_ha_drbd::lead::follow;
+use two_node_ha_drbd::lead::{follow, report};
 
 use super::super::model::{N, other};
 use super::world::{Drbd, Fencing, Membership, Mutant, Start, State, World};
@@ -73,6 +73,12 @@ impl World {
                 .cluster
                 .iter_mut()
                 .for_each(|it| it.has_ban = view.own.lead.is_some_and(Lead::is_ahead)),
+            Mutant::TrustsBehind if view.own.lead == Some(Lead::Behind) => {
+                view.peer = Some(Holding {
+                    copy: OwnCopy::Attached,
+                    lead: Some(Lead::Ahead),
+                });
+            }
             Mutant::NeverAsksPeer => view.peer = Some(view.own),
             Mutant::NeverStartsWithoutDisk => view
                 .cluster
@@ -114,10 +120,18 @@ impl World {
     pub fn ask_peer(mut self, n: N, mutant: Mutant) -> Option<Self> {
         let is_asked = self.nodes.iter().all(|node| node.is_on) && mutant != Mutant::KeepsNoLead;
         let mut answer = self.observe_holding(other(n));
-        // No decision tells the others apart, and worlds that differ only in that are explored once.
-        if (answer.copy, answer.lead) != (OwnCopy::Failed, Some(Lead::Even)) {
-            answer.copy = OwnCopy::Idle;
+        if let Some(sides) = self
+            .read_sides(other(n))
+            .filter(|_| mutant != Mutant::ReportsRecord)
+        {
+            answer.lead = report(answer.lead, &sides);
         }
+        // No decision tells the others apart, and worlds that differ only in that are explored once.
+        answer.copy = match (answer.copy, answer.lead) {
+            (OwnCopy::Failed, Some(Lead::Even)) => OwnCopy::Failed,
+            (OwnCopy::Attached, lead) if lead != Some(Lead::Behind) => OwnCopy::Attached,
+            _ => OwnCopy::Idle,
+        };
         self.nodes[n].answer = Some(answer);
         (is_asked && self.observe(n).needs_peer()).then_some(self)
     }

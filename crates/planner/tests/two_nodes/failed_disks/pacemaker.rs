@@ -54,7 +54,7 @@ impl World {
     /// What `ocf:two-node-ha:drbd` does around the actions of DRBD's own resource agent.
     fn guard(&mut self, n: N, mutant: Mutant) {
         let own = self.observe_holding(n);
-        if own.lacks_needed_copy() {
+        if own.lacks_needed_copy(self.is_connected()) {
             self.isolate(n, mutant);
         }
         if let Some(lead) = own.find_urgent_record(self.nodes[n].record) {

@@ -77,7 +77,6 @@ fn check(fencing: Fencing) {
     if is_thorough() {
         let further = Search {
             most_faults: 4,
-            assumptions: &[&ALL[..], &[Assumption::AgentIsPrompt]].concat(),
             checks_debts: false,
             ..search
         };
@@ -203,6 +202,48 @@ fn only_the_guard_of_a_promotion_keeps_a_copy_that_is_behind_from_serving_once_i
         let (world, story) = search.settle(world, &[Event::Fences, Event::Promotes]);
         let primary = world.nodes.iter().position(|node| node.is_primary());
         assert_eq!(primary, voter, "{story}");
+    }
+}
+
+#[test]
+fn a_record_that_is_late_on_either_node_does_not_have_the_older_copy_served() {
+    use Event::{Attaches, Demotes, HandlesFailure, KeepsLead, Promotes, StopsDrbd};
+    // hatwo's disk returns, and no agent records that. hatwo then writes alone.
+    let events = |sees_failure: &[(Event, N)]| {
+        let before = [
+            (DiskFails, 1),
+            (DiskReturns, 1),
+            (GoesOnStandby, 0),
+            (Demotes, 0),
+            (HandlesFailure, 1),
+        ];
+        let after = [
+            (Attaches, 1),
+            (Promotes, 1),
+            (StopsDrbd, 0),
+            (Writes, 1),
+            (LosesPower, 1),
+            (DiskFails, 1),
+        ];
+        [&before, sees_failure, &after].concat()
+    };
+    for (mutant, events) in [
+        (Mutant::TrustsBehind, events(&[])),
+        (Mutant::ReportsRecord, events(&[(KeepsLead, 0)])),
+    ] {
+        let find = |mutant| {
+            let mut search = prepare(Fencing::Devices, mutant);
+            for (event, n) in &events {
+                search.start = search.start.apply(*event, *n, mutant).unwrap();
+            }
+            explore(&Search {
+                most_faults: 0,
+                checks_debts: false,
+                ..search
+            })
+        };
+        assert!(is_loss(find(mutant)), "{mutant:?}");
+        assert_eq!(find(Mutant::None), None);
     }
 }
 

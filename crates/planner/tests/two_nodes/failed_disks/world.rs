@@ -41,6 +41,10 @@ pub enum Mutant {
     /// A node whose record says "even" takes that for the peer's answer as well.
     NeverAsksPeer,
     NeverStartsWithoutDisk,
+    /// The record "behind" needs no confirmation.
+    TrustsBehind,
+    /// The peer is told the record, even beside an outdated disk.
+    ReportsRecord,
 }
 
 /// DRBD's state of a disk, in DRBD's order.
