@@ -47,6 +47,7 @@ fn a_node_whose_disk_fails_is_isolated_unless_the_peer_has_every_write() {
         ("even", "WFConnection", "Failed/DUnknown", "even", true),
         ("ahead", "Connected", "Failed/UpToDate", "ahead", true),
         ("behind", "Connected", "Failed/UpToDate", "behind", false),
+        ("behind", "WFConnection", "Failed/DUnknown", "behind", true),
         ("behind", "Connected", "Failed/Diskless", "ahead", true),
     ] {
         let node = node(before);

@@ -3,6 +3,7 @@
 use super::super::model::{N, other};
 use super::events::{Event, FAULTS};
 use super::world::{Fencing, Link, Mutant, Node, State, World};
+use crate::keepers::lead::{Lead, Step};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assumption {
@@ -17,7 +18,8 @@ pub enum Assumption {
     /// its record lacks a write. DRBD then calls the target UpToDate again.
     NoFailureAtResyncStart,
     /// Without stonith, a node writes alone before its constraint or its ban is there. Nothing else fails meanwhile,
-    /// and no node is promoted before the keepers have acted.
+    /// and no node is promoted before the keepers have acted. Without any fencing, the end of a person's choice is also
+    /// recorded before Pacemaker stops the peer's DRBD.
     UnfencedIsUndisturbed,
 }
 
@@ -57,6 +59,11 @@ impl Assumption {
                     && !node.is_ahead()
                     && world.link == Link::BeforeResync(other(n))
             }
+            (Self::UnfencedIsUndisturbed, Event::StopsDrbd)
+                if has_ended_choice(world, other(n), mutant) =>
+            {
+                true
+            }
             (Self::UnfencedIsUndisturbed, _) => {
                 (is_disturbance(event) || event == Event::Promotes) && is_unguarded(world, mutant)
             }
@@ -67,6 +74,12 @@ impl Assumption {
 
 fn is_disturbance(event: Event) -> bool {
     FAULTS.contains(&event) || matches!(event, Event::Demotes | Event::StopsDrbd)
+}
+
+fn has_ended_choice(world: &World, n: N, mutant: Mutant) -> bool {
+    world.fencing == Fencing::None
+        && world.nodes[n].record == Some(Lead::Chosen)
+        && matches!(world.find_step(n, mutant), Some(Step::Record(_)))
 }
 
 /// Whether a disk lacks a write, and what keeps it from being promoted is still under way.
