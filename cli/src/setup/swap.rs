@@ -41,14 +41,18 @@ pub(super) fn apply(runner: &dyn Runner, resources: &[String], change: &str) -> 
     let end = format_time(SystemTime::now() + SUSPENSION_LIFETIME).replace(" UTC", "Z");
     load(runner, &swap::render_suspension(&end))?;
     let resume = || patch(runner, &swap::render_resumption());
-    if let Err(why) = require_unmanaged(runner).and_then(|()| patch(runner, change)) {
-        // If that fails too, the suspension expires.
-        let _ = resume();
-        return Err(why);
-    }
-    let refreshed = resources
-        .iter()
-        .try_for_each(|id| run_crm_resource(runner, &["--refresh", "--force", "--resource", id]));
+    let patched = require_unmanaged(runner).and_then(|nodes| patch(runner, change).map(|()| nodes));
+    // If that fails too, the suspension expires.
+    let nodes = patched.inspect_err(|_| drop(resume()))?;
+    // Without a node, Pacemaker forgets only one instance of a clone, and restarts the other.
+    let refresh = |id: &str, node: &str| {
+        run_crm_resource(
+            runner,
+            &["--refresh", "--force", "--resource", id, "--node", node],
+        )
+    };
+    let refreshed =
+        (resources.iter()).try_for_each(|id| nodes.iter().try_for_each(|node| refresh(id, node)));
     let probed = refreshed.and_then(|()| run_crm_resource(runner, &["--wait"]));
     probed.and_then(|()| resume()).map_err(|why| {
         format!(
@@ -59,12 +63,16 @@ pub(super) fn apply(runner: &dyn Runner, resources: &[String], change: &str) -> 
     })
 }
 
-/// Waits for the actions that are under way, and fails unless Pacemaker would begin no other.
-fn require_unmanaged(runner: &dyn Runner) -> Result<(), String> {
+/// Waits for the actions that are under way, and fails unless Pacemaker would begin no other. Returns the nodes that are
+/// online.
+fn require_unmanaged(runner: &dyn Runner) -> Result<Vec<String>, String> {
     run_crm_resource(runner, &["--wait"])?;
     let status = query::status(runner).map_err(|error| describe_error(&error))?;
     match status.resources.iter().find(|resource| resource.managed) {
-        None => Ok(()),
+        None => {
+            let online = status.nodes.iter().filter(|node| node.online);
+            Ok(online.map(|node| node.name.clone()).collect())
+        }
         Some(resource) => Err(format!(
             "Pacemaker's resources were not changed: {0} has a setting by which it stays managed, and could be restarted. \
              `crm_resource --resource {0} --meta --delete-parameter is-managed`, and run this again",
@@ -86,7 +94,9 @@ mod tests {
     /// Returns whether the swap has succeeded, and what it has changed.
     fn play(is_managed: bool, refresh_exit: i32) -> (bool, Vec<&'static str>) {
         let status = format!(
-            "<pacemaker-result api-version=\"2.30\" request=\"crm_mon\"><summary/><nodes/><resources>\
+            "<pacemaker-result api-version=\"2.30\" request=\"crm_mon\"><summary/><nodes>\
+             <node name=\"haone\" id=\"1\" online=\"true\" unclean=\"false\" expected_up=\"true\"/>\
+             <node name=\"hatwo\" id=\"2\" online=\"true\" unclean=\"false\" expected_up=\"true\"/></nodes><resources>\
              <resource id=\"fs_res\" resource_agent=\"a\" managed=\"{is_managed}\"/></resources>\
              <status code=\"0\" message=\"OK\"/></pacemaker-result>"
         );
@@ -97,10 +107,16 @@ mod tests {
                 "{call} {}",
                 String::from_utf8_lossy(call.input.as_ref().map_or(&[], |input| &input.0))
             );
-            let words = ["is-managed", "the change", "--refresh", "delete"];
+            let words = [
+                "is-managed",
+                "the change",
+                "--node haone",
+                "--node hatwo",
+                "delete",
+            ];
             let word = words.into_iter().find(|word| said.contains(word));
             noted.lock().unwrap().extend(word);
-            let exit = if word == Some("--refresh") {
+            let exit = if word == Some("--node haone") {
                 refresh_exit
             } else {
                 0
@@ -120,9 +136,15 @@ mod tests {
     }
 
     #[test]
-    fn the_agent_changes_only_while_nothing_is_managed_and_that_lasts_until_the_volume_is_found_again()
+    fn the_agent_changes_only_while_nothing_is_managed_and_that_lasts_until_the_volume_is_found_again_on_each_node()
      {
-        let whole = vec!["is-managed", "the change", "--refresh", "delete"];
+        let whole = vec![
+            "is-managed",
+            "the change",
+            "--node haone",
+            "--node hatwo",
+            "delete",
+        ];
         assert_eq!(play(false, 1), (false, whole[..3].to_vec()));
         assert_eq!(play(false, 0), (true, whole));
         assert_eq!(play(true, 0), (false, vec!["is-managed", "delete"]));
