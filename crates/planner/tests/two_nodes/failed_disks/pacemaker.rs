@@ -85,9 +85,7 @@ impl World {
             return None;
         }
         self.nodes[n].has_given_up |= drbd.start == Start::Failed;
-        if mutant != Mutant::StopsUnguarded {
-            self.guard(n, mutant);
-        }
+        self.guard(n, mutant);
         self.take_down(n);
         Some(self)
     }

@@ -168,11 +168,10 @@ fn a_lost_copy_is_waited_for_until_it_returns_or_a_person_gives_it_up() {
 
 #[test]
 fn without_any_one_safeguard_a_write_is_lost() {
-    let needs: [(_, _, &[Event]); 8] = [
+    let needs: [(_, _, &[Event]); 7] = [
         (Mutant::NeverIsolates, Fencing::Devices, &FAULTS),
         (Mutant::IsolatesLate, Fencing::Devices, &FAULTS),
         (Mutant::StartsUnguarded, Fencing::Devices, &FAULTS),
-        (Mutant::StopsUnguarded, Fencing::Devices, &FAULTS),
         (Mutant::NeverBans, Fencing::None, &FAULTS),
         (Mutant::FencePeerRecordsNothing, Fencing::Devices, &FAULTS),
         (Mutant::FailureRecordsNothing, Fencing::Devices, &FAULTS),

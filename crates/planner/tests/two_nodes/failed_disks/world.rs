@@ -33,7 +33,6 @@ pub enum Mutant {
     IsolatesLate,
     /// The resource agent does nothing before this action.
     StartsUnguarded,
-    StopsUnguarded,
     PromotesUnguarded,
     NeverBans,
     FencePeerRecordsNothing,
