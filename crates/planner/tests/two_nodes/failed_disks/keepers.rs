@@ -79,7 +79,12 @@ impl World {
                     lead: Some(Lead::Ahead),
                 });
             }
-            Mutant::NeverAsksPeer => view.peer = Some(view.own),
+            Mutant::NeverAsksPeer => {
+                view.peer = Some(Holding {
+                    copy: OwnCopy::Attached,
+                    lead: Some(Lead::Even),
+                });
+            }
             Mutant::NeverStartsWithoutDisk => view
                 .cluster
                 .iter_mut()
