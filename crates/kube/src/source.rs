@@ -1,5 +1,5 @@
-//! The PersistentVolume that an import or an export replaces. It is saved under another name first. That object is an
-//! import's only record, and later the way to have the old data deleted.
+//! The PersistentVolume that an import, an export or a restore takes from a claim. It is saved under another name first.
+//! That object is an import's only record, and later the way to have the old data deleted.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -13,7 +13,14 @@ const RAWFILE: &str = "rawfile.csi.openebs.io";
 const RAWFILE_DIRECTORY: &str = "/var/snap/k8s/common/rawfile-storage";
 const NODE: &str = "two-node-ha/import-node";
 const POLICY: &str = "persistentVolumeReclaimPolicy";
+const PATH: &str = "/spec/hostPath/path";
 pub const RETAIN: &str = "Retain";
+/// On a saved volume, which is always retained: the policy of the original.
+const SAVED_POLICY: &str = "two-node-ha/saved-policy";
+/// On a volume that [`remove`] has begun with: the policy that it had until then.
+const REMOVED_POLICY: &str = "two-node-ha/removed-policy";
+/// Precedes the path of a volume that a restore has saved. The agent renames no directory that a volume names.
+const NOWHERE: &str = "/nonexistent";
 
 /// Where the files are on their node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,11 +98,17 @@ impl Source {
 
     /// The node that [`Self::save`] was given.
     pub fn read_node(&self) -> Option<&str> {
-        self.0["metadata"]["annotations"][NODE].as_str()
+        self.read_annotation(NODE)
     }
 
-    pub fn is_terminating(&self) -> bool {
+    fn read_annotation(&self, key: &str) -> Option<&str> {
+        self.0["metadata"]["annotations"][key].as_str()
+    }
+
+    /// Whether it is terminating, or [`remove`] was interrupted.
+    pub fn is_being_removed(&self) -> bool {
         !self.0["metadata"]["deletionTimestamp"].is_null()
+            || self.read_annotation(REMOVED_POLICY).is_some()
     }
 
     /// Saves it as a released volume, with the node that has its files.
@@ -107,15 +120,16 @@ impl Source {
         node: &str,
     ) -> Result<(), ApiError> {
         remove(api, name)?;
-        let mut saved = self.copy(name, claim);
-        saved["spec"]["claimRef"]["uid"] = "imported".into();
+        let mut saved = self.copy_released(name, claim);
         saved["metadata"]["annotations"][NODE] = node.into();
         api.change(Method::POST, VOLUMES, &saved)
     }
 
-    /// Makes a saved volume the claim's own again.
+    /// Makes a saved volume the claim's own again, as it was.
     pub fn put_back(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
-        api.change(Method::POST, VOLUMES, &self.copy(&claim.volume, claim))
+        let mut own = self.copy(&claim.volume, claim);
+        own["spec"][POLICY] = self.read_annotation(SAVED_POLICY).unwrap_or(RETAIN).into();
+        api.change(Method::POST, VOLUMES, &own)
     }
 
     /// Gives the claim a volume like this one of another claim, which has the same data. A directory without an affinity
@@ -147,11 +161,15 @@ impl Source {
         text(&self.0["spec"][POLICY])
     }
 
-    /// Creates a removed volume as it was.
-    pub fn create_again(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
-        let mut same = self.copy(&claim.volume, claim);
-        same["spec"] = self.0["spec"].clone();
-        api.change(Method::POST, VOLUMES, &same)
+    fn read_policy_before_removal(&self) -> String {
+        (self.read_annotation(REMOVED_POLICY)).map_or_else(|| self.policy(), Into::into)
+    }
+
+    fn copy_released(&self, name: &str, claim: &Claim) -> Value {
+        let mut saved = self.copy(name, claim);
+        saved["spec"]["claimRef"]["uid"] = "imported".into();
+        saved["metadata"]["annotations"][SAVED_POLICY] = self.read_policy_before_removal().into();
+        saved
     }
 
     fn copy(&self, name: &str, claim: &Claim) -> Value {
@@ -159,12 +177,49 @@ impl Source {
             .as_object()
             .cloned()
             .unwrap_or_default();
-        notes.remove(NODE);
+        notes.retain(|key, _| ![NODE, SAVED_POLICY, REMOVED_POLICY].contains(&key.as_str()));
         let mut copy = json!({"metadata": {"name": name, "labels": self.0["metadata"]["labels"], "annotations": notes}, "spec": self.0["spec"]});
         copy["spec"]["claimRef"] = reference(claim);
         copy["spec"][POLICY] = RETAIN.into();
         copy
     }
+}
+
+fn name_set_aside(claim: &Claim) -> String {
+    format!("restoring-{}", claim.uid)
+}
+
+/// Saves and removes the claim's volume until [`bring_back`]. The claim's directory can be renamed meanwhile.
+pub fn set_aside(api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
+    let Some(volume) = Source::read(api, &claim.volume)? else {
+        return Ok(());
+    };
+    let name = name_set_aside(claim);
+    remove(api, &name)?;
+    let mut saved = volume.copy_released(&name, claim);
+    if let Some(Value::String(path)) = saved.pointer_mut(PATH) {
+        path.insert_str(0, NOWHERE);
+    }
+    api.change(Method::POST, VOLUMES, &saved)?;
+    remove(api, &claim.volume)
+}
+
+/// Undoes [`set_aside`], also one that was interrupted. Returns whether the claim's volume had been set aside.
+pub fn bring_back(api: &dyn Api, claim: &Claim) -> Result<bool, ApiError> {
+    if Source::read(api, &claim.volume)?.is_some_and(|own| own.is_being_removed()) {
+        set_aside(api, claim)?;
+    }
+    let name = name_set_aside(claim);
+    let Some(mut saved) = Source::read(api, &name)? else {
+        return Ok(false);
+    };
+    if let Some(Value::String(path)) = saved.0.pointer_mut(PATH) {
+        *path = path.trim_start_matches(NOWHERE).into();
+    }
+    if Source::read(api, &claim.volume)?.is_none() {
+        saved.put_back(api, claim)?;
+    }
+    remove(api, &name).map(|()| true)
 }
 
 pub fn set_policy(api: &dyn Api, name: &str, policy: &str) -> Result<(), ApiError> {
@@ -174,14 +229,15 @@ pub fn set_policy(api: &dyn Api, name: &str, policy: &str) -> Result<(), ApiErro
 
 /// Removes the object of a volume, also of a bound one, so that no provisioner deletes its data.
 pub fn remove(api: &dyn Api, name: &str) -> Result<(), ApiError> {
-    let Some(Source(object)) = Source::read(api, name)? else {
+    let Some(volume) = Source::read(api, name)? else {
         return Ok(());
     };
-    let (path, uid) = (format!("{VOLUMES}/{name}"), &object["metadata"]["uid"]);
+    let (path, uid) = (format!("{VOLUMES}/{name}"), &volume.0["metadata"]["uid"]);
+    let notes = json!({REMOVED_POLICY: volume.read_policy_before_removal()});
     api.change(
         Method::PATCH,
         &path,
-        &json!({"metadata": {"uid": uid}, "spec": {POLICY: RETAIN}}),
+        &json!({"metadata": {"uid": uid, "annotations": notes}, "spec": {POLICY: RETAIN}}),
     )?;
     api.change(
         Method::DELETE,

@@ -239,10 +239,10 @@ impl Exchange<'_> {
         let Some(saved) = Source::read(self.api, &self.name_saved(claim))? else {
             return Ok(());
         };
-        if Source::read(self.api, &claim.volume)?.is_none_or(|own| own.is_terminating()) {
+        if Source::read(self.api, &claim.volume)?.is_none_or(|own| own.is_being_removed()) {
             source::remove(self.api, &claim.volume)?;
             saved.put_back(self.api, claim)?;
-            outln!("the old volume is back, with the policy Retain");
+            outln!("the old volume is back");
         }
         claim::touch(self.api, claim)?;
         source::remove(self.api, &self.name_saved(claim))

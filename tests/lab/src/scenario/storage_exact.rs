@@ -128,8 +128,23 @@ fn run(stage: &mut Stage) -> Result<()> {
     give_up()?;
     interrupt(lab, voter, &restore, "fetching the sparse")?;
     give_up()?;
+    let (path, policy) = (format!("{VOLUMES}/odd"), "persistentVolumeReclaimPolicy");
+    let own = json!({"metadata": {"labels": {"tier": "odd"}}, "spec": {policy: "Delete"}});
+    let before = api.send("PATCH", &path, &own)?;
     type_in(&restore)?;
     expect(&full)?;
+    let (after, all) = (api.get(&path)?, api.get(VOLUMES)?.to_string());
+    ensure!(
+        [
+            "/metadata/labels",
+            "/spec/hostPath",
+            &format!("/spec/{policy}")
+        ]
+        .iter()
+        .all(|key| after.pointer(key) == before.pointer(key))
+            && !all.contains("restoring-"),
+        "the volume was {before}, and now there are {all}"
+    );
     type_in(&format!(
         "fallocate -l 3M {DATA}/more && exit 1; two-node-ha claims list; rm -r /mnt/drbd1/claims/before-*"
     ))?;
@@ -139,8 +154,6 @@ fn run(stage: &mut Stage) -> Result<()> {
         "{VOLUMES}/imported-{}",
         uid.as_str().unwrap_or_default()
     ))?;
-    let policy = json!({"spec": {"persistentVolumeReclaimPolicy": "Delete"}});
-    api.send("PATCH", &format!("{VOLUMES}/odd"), &policy)?;
     api.delete(&format!("{CLAIMS}/odd"))?;
     until("the data to be deleted", || {
         lab.sh(voter, &format!("[ ! -e {DATA} ]"), COMMAND)

@@ -366,7 +366,14 @@ impl Api for Cluster {
             (_, Some(at)) if body["spec"].is_null() => {
                 assert_eq!(objects.volumes.remove(at)["spec"][POLICY], "Retain")
             }
-            (_, Some(at)) => objects.volumes[at]["spec"][POLICY] = body["spec"][POLICY].clone(),
+            (_, Some(at)) => {
+                let own = &mut objects.volumes[at];
+                own["spec"][POLICY] = body["spec"][POLICY].clone();
+                let notes = body["metadata"]["annotations"].as_object();
+                for (key, value) in notes.into_iter().flatten() {
+                    own["metadata"]["annotations"][key] = value.clone();
+                }
+            }
         }
         Ok(())
     }

@@ -17,6 +17,8 @@ fn expect_only_own_objects(cluster: &Cluster) {
         [1; 3]
     );
     assert!(all.volumes[0]["metadata"]["deletionTimestamp"].is_null());
+    let policy = &all.volumes[0]["spec"]["persistentVolumeReclaimPolicy"];
+    assert_eq!(policy, "Delete");
 }
 
 #[test]
@@ -36,7 +38,6 @@ fn an_export_that_is_killed_after_any_change_goes_on_or_is_given_up_with_every_r
                 cluster.expect_running_in(cluster.source());
                 assert!(cluster.target().join("rows").exists());
                 let new = &cluster.objects.borrow().volumes[0]["spec"];
-                assert_eq!(new["persistentVolumeReclaimPolicy"], "Delete");
                 assert!(new["nodeAffinity"].to_string().contains("haone"));
             }
             expect_only_own_objects(&cluster);

@@ -45,6 +45,7 @@ fn an_import_that_is_killed_after_any_change_goes_on_or_is_given_up_with_every_r
                 cluster.expect_running_in(cluster.source());
                 let left = &cluster.objects.borrow().volumes;
                 assert!(left.len() == 1 && left[0]["metadata"]["deletionTimestamp"].is_null());
+                assert_eq!(left[0]["spec"]["persistentVolumeReclaimPolicy"], "Delete");
             }
             if has_ended {
                 assert!(changes > 8);

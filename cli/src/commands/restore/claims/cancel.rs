@@ -2,7 +2,7 @@
 
 use two_node_ha_config::Storage;
 use two_node_ha_kube::claim;
-use two_node_ha_kube::source::{self, Source};
+use two_node_ha_kube::source;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::Claim;
@@ -121,9 +121,7 @@ impl Cancel<'_> {
     }
 
     pub fn carry_out(&self, all: &[Undoing]) -> Result<(), Error> {
-        all.iter()
-            .filter_map(|one| one.claim.as_ref())
-            .try_for_each(|claim| self.revive_volume(claim))?;
+        let api = self.pods.api;
         for Back {
             claim,
             from,
@@ -144,30 +142,22 @@ impl Cancel<'_> {
                     claim: claim.full_name(),
                 })?;
             }
-            if !has_volume {
+            if !retried(|| source::bring_back(api, claim))? && !has_volume {
                 let classed = Claim {
                     class: self.storage.class.clone(),
                     ..claim.clone()
                 };
                 let path = claim_data(&self.storage.volume.mount_point, to);
-                claim::create_volume(self.pods.api, &classed, (to, size), &path, false)?;
+                claim::create_volume(api, &classed, (to, size), &path, false)?;
             }
-            claim::touch(self.pods.api, claim)?;
+            claim::touch(api, claim)?;
+        }
+        // A claim that still has its data may have a volume that is half removed.
+        for claim in all.iter().filter_map(|one| one.claim.as_ref()) {
+            retried(|| source::bring_back(api, claim))?;
         }
         all.iter()
             .try_for_each(|one| (self.order)(ClaimsOrder::Abandon(one.fetched.clone())).map(drop))
-    }
-
-    /// The restore may have ended between the deletion of the volume and that of its finalizers.
-    fn revive_volume(&self, claim: &Claim) -> Result<(), Error> {
-        let api = self.pods.api;
-        match retried(|| Source::read(api, &claim.volume))? {
-            Some(volume) if volume.is_terminating() => {
-                retried(|| source::remove(api, &claim.volume))?;
-                Ok(volume.create_again(api, claim)?)
-            }
-            Some(_) | None => Ok(()),
-        }
     }
 
     /// Waits for the pods of the claims that have got their data back.

@@ -1,11 +1,11 @@
 //! The steps, each of which may be interrupted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use two_node_ha_config::Storage;
 use two_node_ha_kube::claim;
-use two_node_ha_kube::source::{self, Source};
+use two_node_ha_kube::source;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_node::{claim_data, claims_root};
 use two_node_ha_planner::claims::Claim;
@@ -163,7 +163,7 @@ impl Restore<'_> {
         let api = self.pods.api;
         let admitted = self.admit(false)?;
         let ((survey, entries), mut places, mut removed) =
-            (self.look()?, Vec::new(), BTreeMap::new());
+            (self.look()?, Vec::new(), BTreeSet::new());
         for one in &admitted {
             let place = one.locate(self.storage, &survey, &entries)?;
             places.push((
@@ -174,8 +174,8 @@ impl Restore<'_> {
             ));
         }
         for (one, place) in places.iter().filter(|(_, place)| place.old.is_some()) {
-            removed.insert(&one.name, retried(|| Source::read(api, &place.directory))?);
-            retried(|| source::remove(api, &place.directory))?;
+            removed.insert(&one.name);
+            retried(|| source::set_aside(api, place.claim))?;
         }
         if !survey
             .list_users(places.iter().map(|(_, place)| place.claim))
@@ -187,16 +187,11 @@ impl Restore<'_> {
         let names: BTreeSet<_> = admitted.iter().map(|one| &one.name).collect();
         self.pods.end(|pod| {
             pod.list_claims().any(|claim| {
-                removed.contains_key(&claim) || names.contains(&claim) && pod.has_controller()
+                removed.contains(&claim) || names.contains(&claim) && pod.has_controller()
             })
         })?;
         for (one, place) in &places {
-            self.prepare_place(
-                one,
-                place,
-                removed.remove(&one.name).flatten(),
-                one.name_kept(&entries),
-            )?;
+            self.prepare_place(one, place, one.name_kept(&entries))?;
         }
         if self.is_all {
             self.provide_empty(&survey, &entries)?;
@@ -216,7 +211,6 @@ impl Restore<'_> {
         &self,
         one: &Wanted<'_>,
         place: &Place<'_>,
-        removed: Option<Source>,
         kept: String,
     ) -> Result<(), Error> {
         let (
@@ -251,28 +245,25 @@ impl Restore<'_> {
                 size: 0,
             })?;
         }
-        match removed {
-            Some(volume) => volume.create_again(api, claim)?,
-            None if place.has_volume || claim.waits => {}
-            None => {
-                outln!(
-                    "{} gets a new PersistentVolume, with the policy Retain",
-                    one.name
-                );
-                let classed = Claim {
-                    class: self.storage.class.clone(),
-                    ..Claim::clone(claim)
-                };
-                claim::create_volume(
-                    api,
-                    &classed,
-                    (directory, size),
-                    &claim_data(point, directory),
-                    false,
-                )?;
-            }
+        if claim.waits || retried(|| source::bring_back(api, claim))? || place.has_volume {
+            return Ok(());
         }
-        Ok(())
+        outln!(
+            "{} gets a new PersistentVolume, with the policy Retain",
+            one.name
+        );
+        let classed = Claim {
+            class: self.storage.class.clone(),
+            ..Claim::clone(claim)
+        };
+        let path = claim_data(point, directory);
+        Ok(claim::create_volume(
+            api,
+            &classed,
+            (directory, size),
+            &path,
+            false,
+        )?)
     }
 
     /// For the claims that no backup is meant to have, unless data of their name is there.

@@ -18,6 +18,7 @@ use super::*;
 use crate::workloads::claim_pods::ClaimPods;
 
 const BOTH: [&str; 2] = ["db", "log"];
+const POLICY: &str = "persistentVolumeReclaimPolicy";
 
 #[derive(Default)]
 struct Cluster {
@@ -55,8 +56,9 @@ impl Cluster {
         for name in BOTH {
             objects.add_with_volume(
                 pod(name, "haone", "StatefulSet"),
-                json!({"hostPath": {"path": format!("/mnt/drbd1/claims/{name}/data")}}),
+                json!({"hostPath": {"path": format!("/mnt/drbd1/claims/{name}/data")}, POLICY: "Delete"}),
             );
+            objects.volumes.last_mut().unwrap()["metadata"]["labels"] = json!({"tier": name});
             cluster.directories.get_mut().extend(has_data.then(|| {
                 (
                     name.into(),
@@ -222,6 +224,22 @@ impl Cluster {
         Ok(self.list())
     }
 
+    /// Fails unless there are only the two volumes, as they were at first.
+    #[track_caller]
+    fn expect_same_volumes(&self) {
+        let volumes = &self.objects.borrow().volumes;
+        assert_eq!(volumes.len(), 2, "{volumes:?}");
+        for name in BOTH {
+            let own = &volumes[self.find_volume(name).unwrap()];
+            let path = format!("/mnt/drbd1/claims/{name}/data");
+            assert_eq!(own["spec"]["hostPath"]["path"], path);
+            assert_eq!(own["spec"][POLICY], "Delete");
+            assert_eq!(own["metadata"]["labels"], json!({"tier": name}));
+            let metadata = own["metadata"].to_string();
+            assert!(!metadata.contains("-policy") && !metadata.contains("deletionTimestamp"));
+        }
+    }
+
     fn count(&self, files: &str) -> usize {
         self.directories
             .borrow()
@@ -267,6 +285,11 @@ impl Api for Cluster {
             (Method::PATCH, _) if body["spec"].is_null() && path.contains("persistentvolumes/") => {
                 drop(objects.volumes.remove(volume.unwrap()))
             }
+            (Method::PATCH, _) if path.contains("persistentvolumes/") => {
+                let own = &mut objects.volumes[volume.unwrap()];
+                own["spec"][POLICY] = body["spec"][POLICY].take();
+                own["metadata"]["annotations"] = body["metadata"]["annotations"].take();
+            }
             _ => {}
         }
         Ok(())
@@ -291,6 +314,7 @@ fn a_restore_that_is_killed_after_any_change_goes_on_keeps_the_old_data_and_star
                 (Some("saved"), 2 * usize::from(has_data)),
                 "{changes}"
             );
+            cluster.expect_same_volumes();
         }
     }
 }
@@ -328,8 +352,7 @@ fn a_restore_that_is_killed_after_any_change_can_be_given_up_also_if_that_is_kil
                 "{changes} {more}: {:?}",
                 cluster.list()
             );
-            let volumes = json!(cluster.objects.borrow().volumes).to_string();
-            assert!(!volumes.contains("deletionTimestamp"), "{changes} {more}");
+            cluster.expect_same_volumes();
             if has_ended {
                 break;
             }
