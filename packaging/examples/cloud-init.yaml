@@ -53,7 +53,8 @@ write_files:
     content: |
       #!/bin/sh -e
       one=192.0.2.1 two=192.0.2.2
-      member=/var/snap/k8s/common/var/lib/k8sd/state/database/info.yaml
+      state=/var/snap/k8s/common/var/lib/k8sd/state
+      member=$state/database/info.yaml
       if [ "$(hostname)" = hatwo ]; then
           # Last of all, so that haone gets in only when everything is installed here.
           install -d -m 0700 /root/.ssh
@@ -66,7 +67,10 @@ write_files:
       timeout 1h sh -c "until ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new $two true; do sleep 5; done"
       if ! ssh $two test -e $member; then
           token=$(snap run k8s get-join-token hatwo)
-          ssh $two snap run k8s join-cluster "$token" --name=hatwo --address=$two
+          # The request of `k8s join-cluster`, which would show the token to every user as its argument.
+          printf '{"name": "hatwo", "address": "%s:6400", "token": "%s", "timeout": 600000000000}' $two "$token" |
+              ssh $two curl --silent --show-error --fail-with-body --data @- --unix-socket $state/control.socket \
+                  http://control.socket/1.0/k8sd/cluster/join
       fi
       [ -e /etc/two-node-ha.toml ] || mv /root/two-node-ha.toml /etc/
       two-node-ha init --yes

@@ -53,21 +53,40 @@
       changed_when: true
       no_log: true
 
-    # The snap takes the token only as an argument. The join makes it invalid.
+    - name: Wait for k8sd
+      ansible.builtin.uri:
+        unix_socket: "{{ two_node_ha_k8sd_socket }}"
+        url: http://control.socket/core/1.0/ready
+        use_proxy: false
+      register: two_node_ha_k8sd
+      until: two_node_ha_k8sd is success
+      retries: 60
+      delay: 2
+
+    # The request of `k8s join-cluster`. That command takes the token only as an argument, which every user can read.
     - name: Join with that token
-      ansible.builtin.command:
-        argv:
-          - snap
-          - run
-          - k8s
-          - join-cluster
-          - "{{ two_node_ha_token.stdout }}"
-          - --name={{ two_node_ha_node.name }}
-          - --address={{ two_node_ha_address }}
+      ansible.builtin.uri:
+        unix_socket: "{{ two_node_ha_k8sd_socket }}"
+        url: http://control.socket/1.0/k8sd/cluster/join
+        use_proxy: false
+        method: POST
+        body_format: json
+        body:
+          name: "{{ two_node_ha_node.name }}"
+          address: "{{ '[' ~ two_node_ha_address ~ ']' if ':' in two_node_ha_address else two_node_ha_address }}:6400"
+          token: "{{ two_node_ha_token.stdout }}"
+          timeout: 600000000000 # nanoseconds
+        timeout: 1200
       register: two_node_ha_join
       changed_when: true
       no_log: true
   rescue:
     - name: Say why, without the token
       ansible.builtin.fail:
-        msg: "The join has failed: {{ two_node_ha_join.stderr | default(two_node_ha_token.stderr) }}"
+        msg: >-
+          {{ ansible_failed_task.name }}: {{ why | replace(two_node_ha_token.stdout | default('TOKEN', true), 'TOKEN') }}.
+          See `journalctl -b -u snap.k8s.k8sd` on both nodes, and run the play again.
+      vars:
+        why: >-
+          {{ two_node_ha_join.json.error | default(two_node_ha_join.msg) | default(two_node_ha_k8sd.msg)
+          | default(two_node_ha_token.stderr) | default(two_node_ha_token.msg) }}

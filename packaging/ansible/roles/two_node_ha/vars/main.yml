@@ -14,3 +14,4 @@ two_node_ha_witness_address: >-
 two_node_ha_header: "# Written by the Ansible role two_node_ha."
 two_node_ha_files: /var/cache/two-node-ha-ansible
 two_node_ha_key: /run/two-node-ha-ansible/key
+two_node_ha_k8sd_socket: /var/snap/k8s/common/var/lib/k8sd/state/control.socket
