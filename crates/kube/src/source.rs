@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use two_node_ha_planner::claims::Claim;
 
 use super::api::{self, Api, ApiError};
-use super::claim::{VOLUMES, reference};
+use super::claim::{self, VOLUMES, reference};
 use super::metadata::{each, text};
 
 const RAWFILE: &str = "rawfile.csi.openebs.io";
@@ -125,10 +125,14 @@ impl Source {
         api.change(Method::POST, VOLUMES, &saved)
     }
 
-    /// Makes a saved volume the claim's own again, as it was.
+    /// Makes a saved volume the claim's own again, as it was. If the claim has been deleted meanwhile, the volume is
+    /// retained: the policy Delete would have its data deleted at once.
     pub fn put_back(&self, api: &dyn Api, claim: &Claim) -> Result<(), ApiError> {
         let mut own = self.copy(&claim.volume, claim);
-        own["spec"][POLICY] = self.read_annotation(SAVED_POLICY).unwrap_or(RETAIN).into();
+        let stays = |now: &Claim| now.uid == claim.uid && !now.is_terminating;
+        if claim::list(api)?.iter().any(stays) {
+            own["spec"][POLICY] = self.read_annotation(SAVED_POLICY).unwrap_or(RETAIN).into();
+        }
         api.change(Method::POST, VOLUMES, &own)
     }
 

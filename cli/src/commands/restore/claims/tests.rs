@@ -361,6 +361,22 @@ fn a_restore_that_is_killed_after_any_change_can_be_given_up_also_if_that_is_kil
 }
 
 #[test]
+fn the_data_of_a_claim_that_was_deleted_during_a_restore_is_retained_when_that_is_given_up() {
+    let without_volume = |changes: usize| {
+        let cluster = Cluster::new(true);
+        cluster.changes_left.set(changes);
+        cluster.restore(&BOTH, None).unwrap_err();
+        cluster.find_volume("db").is_none().then_some(cluster)
+    };
+    let cluster = (1..).find_map(without_volume).unwrap();
+    cluster.changes_left.set(usize::MAX);
+    cluster.objects.borrow_mut().claims[0]["metadata"]["deletionGracePeriodSeconds"] = 0.into();
+    cluster.cancel().unwrap();
+    let own = &cluster.objects.borrow().volumes[cluster.find_volume("db").unwrap()];
+    assert_eq!(own["spec"][POLICY], "Retain");
+}
+
+#[test]
 fn a_claim_has_the_ample_room_while_it_is_fetched_or_else_the_least() {
     let own = Content::default().choose_size();
     for (room, during) in [
