@@ -66,11 +66,12 @@ write_files:
       [ -e $member ] || snap run k8s bootstrap --name=haone --address=$one
       timeout 1h sh -c "until ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new $two true; do sleep 5; done"
       if ! ssh $two test -e $member; then
+          k8sd="ssh $two curl --silent --show-error --fail-with-body --unix-socket $state/control.socket"
+          $k8sd --retry 60 --retry-delay 2 --retry-all-errors http://control.socket/core/1.0/ready
           token=$(snap run k8s get-join-token hatwo)
           # The request of `k8s join-cluster`, which would show the token to every user as its argument.
           printf '{"name": "hatwo", "address": "%s:6400", "token": "%s", "timeout": 600000000000}' $two "$token" |
-              ssh $two curl --silent --show-error --fail-with-body --data @- --unix-socket $state/control.socket \
-                  http://control.socket/1.0/k8sd/cluster/join
+              $k8sd --data @- http://control.socket/1.0/k8sd/cluster/join
       fi
       [ -e /etc/two-node-ha.toml ] || mv /root/two-node-ha.toml /etc/
       two-node-ha init --yes
