@@ -15,8 +15,8 @@ pub use volume::{VolumeSite, VolumeStatus};
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_datastore::etcd::version::{Skew, is_known};
-use two_node_ha_host::encryption::Encryption;
 use two_node_ha_kube::Api;
+use two_node_ha_network::encryption::Encryption;
 use two_node_ha_node::Paths;
 
 /// A pair of nodes, seen from one of them.

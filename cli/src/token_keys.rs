@@ -11,8 +11,8 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer};
 use two_node_ha_config::Config;
 use two_node_ha_disk::atomic;
 use two_node_ha_host::snap::arguments::Arguments;
-use two_node_ha_host::tls;
 use two_node_ha_node::Paths;
+use two_node_ha_tls as tls;
 
 pub const FLAG: &str = "--service-account-key-file";
 

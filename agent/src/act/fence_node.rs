@@ -60,7 +60,8 @@ mod tests {
 
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_command::{Exit, Output};
-    use two_node_ha_host::peer::client::{self, Peer};
+    use two_node_ha_peer::client;
+    use two_node_ha_peer::client::Peer;
     use two_node_ha_planner::{State, Step, world};
 
     use super::*;

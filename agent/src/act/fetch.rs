@@ -101,8 +101,9 @@ mod tests {
 
     use two_node_ha_datastore::testing::tarball;
     use two_node_ha_dqlite::{NodeInfo, Role, read_info, write_info};
-    use two_node_ha_host::peer::client::{self, Peer};
     use two_node_ha_node::database::raft_directory;
+    use two_node_ha_peer::client;
+    use two_node_ha_peer::client::Peer;
     use two_node_ha_planner::{Database, Step};
 
     use super::*;

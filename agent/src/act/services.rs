@@ -10,11 +10,12 @@ use two_node_ha_disk as disk;
 use two_node_ha_host::live;
 use two_node_ha_host::snap::{datastore_units, find_replaced_proxy, gated_units};
 use two_node_ha_host::systemd::{self, UnitState, Units};
-use two_node_ha_host::{holder, links, release};
+use two_node_ha_host::{holder, links};
 use two_node_ha_node::FORWARDER_UNIT;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::observation::{Contents, Known, LinkTarget, Role};
 use two_node_ha_planner::printable::printable;
+use two_node_ha_release as release;
 
 use super::{Actor, Error, Outcome, Progress};
 use crate::forwarder::control::{self, Mode};

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_datastore::{Datastore, testing};
-use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::record::Journal;
 use two_node_ha_planner::{Database, Step};
 use two_node_ha_protocol::peer::{Request, Response};

@@ -5,8 +5,8 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 
-use two_node_ha_host::peer::server::OfferedFile;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::server::OfferedFile;
 use two_node_ha_planner::report::Report;
 use two_node_ha_planner::{Database, State, world};
 use two_node_ha_protocol::control::Status;
@@ -241,10 +241,7 @@ fn only_a_report_that_lets_the_peer_start_its_kubelet_spends_the_fencings() {
     for (state, spends) in [(State::Recovering, false), (State::PrimaryRunning, true)] {
         publish(&shared, report(state, 2));
         shared.workloads.load();
-        two_node_ha_host::peer::server::Agent::answer(
-            &shared,
-            Request::Report { version: VERSION },
-        );
+        two_node_ha_peer::server::Agent::answer(&shared, Request::Report { version: VERSION });
         assert_eq!(shared.workloads.had_contact(), spends, "{state}");
     }
 }

@@ -5,13 +5,15 @@ use std::time::Duration;
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_copies::lead;
 use two_node_ha_host::containerd::{self, Containerd};
-use two_node_ha_host::encryption::{Answer, Encryption, Request, pair};
-use two_node_ha_host::{pause, quorum, snap};
+use two_node_ha_host::snap;
+use two_node_ha_network::encryption::{Answer, Encryption, Request, pair};
 use two_node_ha_node::{Paths, boot};
 use two_node_ha_planner::images::Digest;
 use two_node_ha_planner::keepers::fitness::AskForRelief;
 use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum as quorum;
+use two_node_ha_quorum::pause;
 
 use super::shared::Shared;
 use crate::keepers::Name;
@@ -241,7 +243,7 @@ mod tests {
     fn the_peer_has_only_the_pairs_own_links_probed() {
         let (shared, _dir) = node_with_messages(channel().0, &[]);
         let ours = pair::list_links(&shared.config)[0];
-        let other = two_node_ha_host::encryption::Link {
+        let other = two_node_ha_network::encryption::Link {
             peer: [192, 0, 2, 9].into(),
             ..ours
         };

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Node};
-use two_node_ha_host::peer_ports::{self, Changed, dialled};
+use two_node_ha_network::peer_ports;
+use two_node_ha_network::peer_ports::{Changed, dialled};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::machine::PeerPorts;
 

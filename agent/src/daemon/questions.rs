@@ -10,7 +10,7 @@ use std::time::Duration;
 use two_node_ha_command::System;
 use two_node_ha_config::{Config, Facts, Node};
 use two_node_ha_host::live;
-use two_node_ha_host::peer::client::{Client, Peer};
+use two_node_ha_peer::client::{Client, Peer};
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::report::{Report, digest};
 use two_node_ha_protocol::peer::{Request, Response, VERSION};

@@ -12,8 +12,8 @@ use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use two_node_ha_command::System;
-use two_node_ha_host::peer::server;
 use two_node_ha_host::store::Record;
+use two_node_ha_peer::server;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::images::Digest;
 use two_node_ha_planner::machine::{Input, may_stop_for};

@@ -8,18 +8,19 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
+use two_node_ha_conditions as conditions;
 use two_node_ha_config::{Config, Node};
 use two_node_ha_datastore::dqlite::is_file;
 use two_node_ha_datastore::etcd::version::InstalledVersion;
 use two_node_ha_datastore::{engine, room};
-use two_node_ha_host::peer::client::Client;
-use two_node_ha_host::peer::server::OfferedFile;
-use two_node_ha_host::peer::sessions::Sessions;
+use two_node_ha_host::lock;
 use two_node_ha_host::store::history::with_past;
-use two_node_ha_host::{conditions, lock};
 use two_node_ha_node::Paths;
 use two_node_ha_node::clock;
 use two_node_ha_node::database::{is_raft_file, raft_directory};
+use two_node_ha_peer::client::Client;
+use two_node_ha_peer::server::OfferedFile;
+use two_node_ha_peer::sessions::Sessions;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::machine::Input;
 use two_node_ha_planner::observation::{Mount, Observation, Request};
@@ -303,7 +304,7 @@ impl Shared {
         let disks = lead::conditions::find(&self.paths, &self.config, &self.keepers);
         for hung in disks
             .into_iter()
-            .chain(two_node_ha_host::hung_drbd::check(&self.paths))
+            .chain(two_node_ha_conditions::hung_drbd::check(&self.paths))
         {
             if !status.conditions.iter().any(|known| known.id == hung.id) {
                 status.raise(hung);
@@ -330,7 +331,7 @@ impl Shared {
             permit.is_some(),
         );
         drop(permit);
-        two_node_ha_host::quorum::note_connection(&System::new(), &self.paths, &self.config);
+        two_node_ha_quorum::note_connection(&System::new(), &self.paths, &self.config);
         if let Some(storage) = &self.storage {
             all.extend(
                 storage.find_conditions(status.storage.insert(storage.status(&System::new()))),

@@ -12,8 +12,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use two_node_ha_host::connection::Connection;
-use two_node_ha_host::peer::client::Client;
 use two_node_ha_host::store::Record;
+use two_node_ha_peer::client::Client;
 use two_node_ha_planner::observation::Request as Wanted;
 use two_node_ha_planner::record::StrayEntries;
 use two_node_ha_planner::world::first_epoch;

@@ -15,8 +15,8 @@ use two_node_ha_config::VolumeKind;
 use two_node_ha_datastore::Local;
 use two_node_ha_drbd::{CopyTracker, Decision, Event as DrbdEvent, Suspension, Target};
 use two_node_ha_events::Pending;
-use two_node_ha_host::peer::client::Client;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::Client;
 use two_node_ha_planner::machine::{FollowUp, Input};
 
 use super::Message;

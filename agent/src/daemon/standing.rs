@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_config::Config;
 use two_node_ha_datastore::{Datastore, PATIENCE};
-use two_node_ha_host::peer::client::Peer;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::observation::Standing;
 
 use inquiry::Inquiry;

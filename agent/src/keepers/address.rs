@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use two_node_ha_host::live;
-use two_node_ha_host::network::{self, Interface, LastInterfaces};
 use two_node_ha_host::store::Record as _;
+use two_node_ha_network as network;
+use two_node_ha_network::{Interface, LastInterfaces};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::keepers::address::{Address, Place, Step, View, decide};
 use two_node_ha_planner::observation::{PeerNode, Suspended};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use two_node_ha_command::describe_error;
+use two_node_ha_conditions::COPY_UNCONFIRMED;
 use two_node_ha_config::{Config, FencingMode};
 use two_node_ha_copies::unconfirmed::{Marks, Unconfirmed};
-use two_node_ha_host::conditions::COPY_UNCONFIRMED;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::query::DEADLINE;
 use two_node_ha_pacemaker::{PeerMembership, fence};

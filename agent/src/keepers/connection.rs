@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_disk::{atomic, remove_file_if_there};
-use two_node_ha_host::{live, network};
+use two_node_ha_host::live;
+use two_node_ha_network as network;
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::connection::{Step, View, decide};
 use two_node_ha_planner::observation::Role;

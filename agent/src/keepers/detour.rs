@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use two_node_ha_host::detour::{self, Links};
-use two_node_ha_host::network::{self, LastInterfaces};
+use two_node_ha_network as network;
+use two_node_ha_network::LastInterfaces;
+use two_node_ha_network::detour;
+use two_node_ha_network::detour::Links;
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::detour::{State, Step, View, decide};
 

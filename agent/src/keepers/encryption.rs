@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use two_node_ha_host::encryption::pair::{self, Pair, through_agent};
-use two_node_ha_host::encryption::{Encryption, Protection, Request, Stage, read_stage};
+use two_node_ha_network::encryption::pair;
+use two_node_ha_network::encryption::pair::{Pair, through_agent};
+use two_node_ha_network::encryption::{Encryption, Protection, Request, Stage, read_stage};
 use two_node_ha_planner::keepers::encryption::{RETRY_WITHOUT_KEYS, Step, View, decide};
 
 use super::keeper::{Context, Decide, Keeper, Name, Source};
@@ -56,7 +57,7 @@ impl Keys {
     fn carry_out(&mut self, step: Step, cx: &Context<'_>) -> Result<(), pair::Error> {
         let own = reach(cx);
         let fail =
-            |error: two_node_ha_host::encryption::Error| pair::Error::Failed(error.to_string());
+            |error: two_node_ha_network::encryption::Error| pair::Error::Failed(error.to_string());
         let with_peer = |work: &dyn Fn(&Pair<'_>) -> Result<(), pair::Error>| {
             through_agent(own, cx.outside.peer, work)
         };

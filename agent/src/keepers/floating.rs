@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::FloatingAddress;
-use two_node_ha_host::network::{self, Interface};
+use two_node_ha_network as network;
+use two_node_ha_network::Interface;
 use two_node_ha_pacemaker::{Status, query};
 use two_node_ha_planner::keepers::floating::{
     Address, Presence, Resource, Step, View, WATCHED, decide,

@@ -6,9 +6,9 @@ use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, Volume};
 use two_node_ha_drbd::{State, query};
 use two_node_ha_host::live;
-use two_node_ha_host::network::Network;
-use two_node_ha_host::peer::client::Peer;
+use two_node_ha_network::Network;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::keepers::{Next, Step, disk};
 use two_node_ha_planner::observation::Drbd;
 

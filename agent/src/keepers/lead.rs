@@ -13,12 +13,13 @@ use two_node_ha_config::Config;
 use two_node_ha_copies::{generation_on, lead as record};
 use two_node_ha_disk::{atomic, remove_file_if_there};
 use two_node_ha_drbd::{Generation, Resource, isolation, query};
-use two_node_ha_host::{lock, quorum};
+use two_node_ha_host::lock;
 use two_node_ha_pacemaker::fence::run_on_constraints;
 use two_node_ha_pacemaker::{self as pacemaker, ban, ban_against, lead_ban_id, parse_ban};
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::keepers::lead::{AGAIN, Cluster, Holding, OwnCopy, Step, View, decide};
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum as quorum;
 
 use super::disk::is_diskless;
 use super::keeper::{Context, Decide, Keeper, Name, Source};

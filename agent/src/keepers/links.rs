@@ -9,13 +9,15 @@ use two_node_ha_config::{Config, Node};
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::{State, query};
-use two_node_ha_host::shut_links::{self, Shut};
-use two_node_ha_host::{detour, probe, quorum};
+use two_node_ha_network::shut_links;
+use two_node_ha_network::shut_links::Shut;
+use two_node_ha_network::{detour, probe};
 use two_node_ha_pacemaker::fence;
 use two_node_ha_planner::keepers::links::{
     Link, Obstacle, Quality, REQUESTS, STALL_MEMORY, Samples, Step, View, check_quorum_alone,
     decide, is_partly_lost,
 };
+use two_node_ha_quorum as quorum;
 
 use super::keeper::{Context, Decide, Keeper, Name};
 use crate::act::Error;

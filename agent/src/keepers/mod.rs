@@ -43,11 +43,12 @@ use two_node_ha_config::{Backing, Config};
 use two_node_ha_copies::postponed::Postponed;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::disk_counters::has_own_disk;
-use two_node_ha_host::network::Kernel;
-use two_node_ha_host::peer::client::Client;
-use two_node_ha_host::quorum::{has_witness, note_connection};
-use two_node_ha_host::{oom, probe};
+use two_node_ha_host::oom;
+use two_node_ha_network::Kernel;
+use two_node_ha_network::probe;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::Client;
+use two_node_ha_quorum::{has_witness, note_connection};
 
 use crate::thread::spawn;
 pub use board::{Board, Name, read_clock};

@@ -3,8 +3,6 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use two_node_ha_host::pause;
-use two_node_ha_host::quorum::{self, COMMAND};
 use two_node_ha_host::systemctl;
 use two_node_ha_pacemaker::{PeerMembership, consent, fence, query};
 use two_node_ha_planner::keepers::Next;
@@ -12,6 +10,9 @@ use two_node_ha_planner::keepers::quorum::{
     DEVICE, Device, PeerAgent, RESET_AFTER, Resume, Step, View, Votes, decide,
 };
 use two_node_ha_protocol::peer::Order;
+use two_node_ha_quorum as quorum;
+use two_node_ha_quorum::COMMAND;
+use two_node_ha_quorum::pause;
 
 use super::keeper::{Context, Decide, Keeper, Name, Source};
 use crate::act::Error;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
-use two_node_ha_host::quorum::find_ring_age;
 use two_node_ha_pacemaker::query::{DEADLINE, status};
 use two_node_ha_planner::keepers::score::{INTERVAL, View, WriteAttributes, decide};
+use two_node_ha_quorum::find_ring_age;
 
 use super::health::Duty;
 use super::keeper::{Context, Decide, Keeper, Name, Source};

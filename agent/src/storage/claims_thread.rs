@@ -4,10 +4,10 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
-use two_node_ha_host::peer::client::Peer;
 use two_node_ha_host::wait::Printed;
 use two_node_ha_host::{holder, lock, mounts};
 use two_node_ha_kube::{Api, KubeClient};
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::condition::Kind;
 use two_node_ha_planner::observation::Mount;
 

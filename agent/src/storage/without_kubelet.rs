@@ -12,15 +12,15 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, System};
 use two_node_ha_config::Node;
-use two_node_ha_host::peer::client::Peer;
-use two_node_ha_host::quorum::order;
-use two_node_ha_host::release::containers;
 use two_node_ha_host::snap::runs;
 use two_node_ha_host::wait::Printed;
 use two_node_ha_kube::claim_user::ClaimUser;
 use two_node_ha_kube::survey::Survey;
 use two_node_ha_kube::{Api, ApiError, node};
+use two_node_ha_peer::client::Peer;
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum::order;
+use two_node_ha_release::containers;
 
 use super::placement::{Presence, place};
 use super::{Report, StorageState, locked};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use two_node_ha_host::encryption::Changes;
+use two_node_ha_network::encryption::Changes;
 
 use super::Source;
 use crate::keepers::Board;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use two_node_ha_config::Config;
-use two_node_ha_host::network::{Change, Changes, can_bind};
+use two_node_ha_network::{Change, Changes, can_bind};
 
 use super::Source;
 use crate::thread::spawn;

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Runner, describe_error};
 use two_node_ha_config::{Config, Node, PodFailover};
-use two_node_ha_host::quorum;
 use two_node_ha_kube::node::{self, NodeObject};
 use two_node_ha_kube::{Api, ApiError, FromCache, lease, pod};
 use two_node_ha_pacemaker::query::DEADLINE;
@@ -15,6 +14,7 @@ use two_node_ha_planner::returning::Stage;
 use two_node_ha_planner::workloads::{
     Fencings, Lingering, Pod, Taint, View, Watchdog, WorkloadStep, plan,
 };
+use two_node_ha_quorum as quorum;
 
 use super::reboot::Reboot;
 use super::slow_steps::SlowSteps;

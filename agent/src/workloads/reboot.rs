@@ -2,10 +2,10 @@
 //! Node and the pods of its last boot as ready. A peer that shuts down names that boot; one that was reset has to be asked.
 
 use two_node_ha_config::Config;
-use two_node_ha_host::peer::client::Peer;
-use two_node_ha_host::quorum::order;
 use two_node_ha_kube::node::NodeObject;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum::order;
 
 use super::state::WorkloadState;
 

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_command::System;
 use two_node_ha_config::Config;
-use two_node_ha_host::peer::client::Peer;
 use two_node_ha_kube::{Api, node};
 use two_node_ha_node::{Paths, boot};
+use two_node_ha_peer::client::Peer;
 
 use super::mover::{Mover, Next};
 use super::reboot::Reboot;

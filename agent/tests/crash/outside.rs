@@ -12,10 +12,11 @@ use two_node_ha_command::{Call, Error as CommandError, Exit, Interrupt, Output, 
 use two_node_ha_datastore::Datastore;
 use two_node_ha_disk::effects::{self, Change};
 use two_node_ha_disk::power;
-use two_node_ha_host::peer::client::{Error as PeerError, Peer, read_answer, receive_all};
-use two_node_ha_host::peer::server::{self, Agent as _};
 use two_node_ha_host::systemd::{Error as UnitError, UnitState, Units};
 use two_node_ha_node::FAILOVER_UNIT;
+use two_node_ha_peer::client::{Error as PeerError, Peer, read_answer, receive_all};
+use two_node_ha_peer::server;
+use two_node_ha_peer::server::Agent as _;
 use two_node_ha_planner::Database;
 use two_node_ha_planner::machine::{Input, PeerPorts};
 use two_node_ha_planner::observation::{PeerNode, Promotion};

@@ -11,14 +11,15 @@ use std::time::Duration;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Call, Output, Runner};
 use two_node_ha_config::{Backing, Config};
-use two_node_ha_host::peer::client::{self, Peer};
-use two_node_ha_host::quorum::votequorum::Pair;
-use two_node_ha_host::quorum::{COMMAND, hand_over, read_votes, set_own_votes, take_second_vote};
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::corosync;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::keepers::quorum::{EXPECTED, Step};
 use two_node_ha_planner::world;
 use two_node_ha_protocol::peer::{Order, Request, Response};
+use two_node_ha_quorum::votequorum::Pair;
+use two_node_ha_quorum::{COMMAND, hand_over, read_votes, set_own_votes, take_second_vote};
 
 use crate::keepers::Board;
 use crate::keepers::driver::Scope;
@@ -262,7 +263,7 @@ fn a_deferred_pause_is_repeated_until_it_is_taken_and_dropped_after_the_maintena
     for (is_on, pauses) in [(true, 2), (false, 0)] {
         let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
         let (config, paths) = lay_out(root.path(), 0);
-        two_node_ha_host::pause::defer(&paths).unwrap();
+        two_node_ha_quorum::pause::defer(&paths).unwrap();
         let node = Maintained {
             pair: &pair,
             is_on,
@@ -317,7 +318,7 @@ fn a_deferred_resume_is_repeated_at_intervals_until_the_peer_takes_it() {
         hand_over(&pair.on(1)).unwrap();
         pair.leave();
         let (config, paths) = lay_out(root.path(), 0);
-        two_node_ha_host::pause::defer_resume(&paths).unwrap();
+        two_node_ha_quorum::pause::defer_resume(&paths).unwrap();
         let peer = Paused {
             refusals,
             resumes: Cell::new(0),
@@ -343,7 +344,7 @@ fn a_deferred_resume_is_dropped_once_the_peer_has_joined() {
     let (root, pair) = (tempfile::tempdir().unwrap(), Pair::well());
     let node = lay_out(root.path(), 0);
     let mark = node.1.peer_to_resume();
-    two_node_ha_host::pause::defer_resume(&node.1).unwrap();
+    two_node_ha_quorum::pause::defer_resume(&node.1).unwrap();
     play(&pair, &[node]);
     assert!(!mark.exists());
 }

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::{Call, Runner, succeed};
+use two_node_ha_conditions::HANDLERS_OFF;
 use two_node_ha_config::{Config, FencingMode, PulledPlug};
-use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::store::history::keep_drill;
 use two_node_ha_host::wait;
 use two_node_ha_node::clock;

@@ -10,10 +10,10 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use two_node_ha_command::System;
-use two_node_ha_host::encryption::{Stage, read_stage};
-use two_node_ha_host::peer::keys;
-use two_node_ha_host::peer_ports;
+use two_node_ha_network::encryption::{Stage, read_stage};
+use two_node_ha_network::peer_ports;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::keys;
 
 use crate::config_file::{Selection, Unusable, choose, site};
 use crate::failure::Failure;

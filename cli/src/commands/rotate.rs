@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use two_node_ha_config::{Config, PATH, Transport};
-use two_node_ha_host::encryption::Request;
 use two_node_ha_host::random;
+use two_node_ha_network::encryption::Request;
 
 use super::pair;
 use super::until_both::until_spare;

@@ -15,9 +15,9 @@ use two_node_ha_datastore::PATIENCE;
 use two_node_ha_host::certificates::{self, Scope};
 use two_node_ha_host::snap;
 use two_node_ha_host::snap::installed::{Installed, minor};
-use two_node_ha_host::tls::cryptography;
 use two_node_ha_kube as kube;
 use two_node_ha_kube::{Credentials, KubeClient};
+use two_node_ha_tls::cryptography;
 
 use super::{Finding, Node};
 

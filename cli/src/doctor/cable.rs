@@ -1,7 +1,7 @@
 //! Whether the second cable is a way of its own to the peer.
 
-use two_node_ha_host::detour::Links;
-use two_node_ha_host::network;
+use two_node_ha_network as network;
+use two_node_ha_network::detour::Links;
 use two_node_ha_planner::keepers::detour::Link;
 use two_node_ha_planner::printable::printable;
 

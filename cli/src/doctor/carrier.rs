@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use two_node_ha_host::network::{self, Interface};
 use two_node_ha_host::shell::quoted;
+use two_node_ha_network as network;
+use two_node_ha_network::Interface;
 
 use super::{Finding, Node};
 

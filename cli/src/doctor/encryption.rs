@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use two_node_ha_command::Call;
 use two_node_ha_config::{STATE, VolumeKind};
-use two_node_ha_host::encryption::{Encryption, Stage, read_stage};
+use two_node_ha_network::encryption::{Encryption, Stage, read_stage};
 
 use super::{Finding, Node};
 
@@ -172,7 +172,7 @@ mod tests {
     use two_node_ha_command::Runner;
     use two_node_ha_command::scripted::Scripted;
     use two_node_ha_config::{Backing, Config};
-    use two_node_ha_host::encryption::scripted_kernel::ScriptedKernel;
+    use two_node_ha_network::encryption::scripted_kernel::ScriptedKernel;
     use two_node_ha_node::Paths;
     use two_node_ha_planner::world;
 

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
-use two_node_ha_host::conditions::check_handlers;
+use two_node_ha_conditions::check_handlers;
 
 use super::{Finding, Node, etcd};
 

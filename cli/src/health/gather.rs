@@ -5,14 +5,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use two_node_ha_command::Runner;
+use two_node_ha_conditions as conditions;
 use two_node_ha_drbd::{Resource, query as drbd};
 use two_node_ha_host::live;
-use two_node_ha_host::peer::client::Error;
-use two_node_ha_host::{conditions, mounts, quorum};
+use two_node_ha_host::mounts;
 use two_node_ha_node::Paths;
 use two_node_ha_node::clock;
 use two_node_ha_pacemaker::query as pacemaker;
+use two_node_ha_peer::client::Error;
 use two_node_ha_protocol::control::Status;
+use two_node_ha_quorum as quorum;
 
 use super::picture::{Node, PairStatus, Resync, Seen, WitnessState};
 use super::silence::{NoCluster, Silence};

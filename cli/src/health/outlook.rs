@@ -1,9 +1,9 @@
 //! Whether the pair would survive the failure of its voter. That follows from the list of conditions alone.
 
+use two_node_ha_conditions::HANDLERS_OFF;
 use two_node_ha_datastore::etcd::alarms::ALARM;
 use two_node_ha_datastore::failures::{DAMAGED, DOWN, NO_WRITES};
 use two_node_ha_host::backing_disk::NEWEST_COPY_LOST;
-use two_node_ha_host::conditions::HANDLERS_OFF;
 use two_node_ha_host::disk_health::DISK_FULL;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::Config;
-use two_node_ha_host::quorum::read_votes;
 use two_node_ha_pacemaker::Status;
+use two_node_ha_quorum::read_votes;
 
 /// This key is 1 while Corosync waits for both nodes.
 const WAITS_KEY: &str = "runtime.votequorum.wait_for_all_status";

@@ -76,7 +76,7 @@ mod tests {
 
     use two_node_ha_config::{Config, Host, parse};
     use two_node_ha_copies::Generation;
-    use two_node_ha_host::peer::keys::KeyExchange;
+    use two_node_ha_peer::keys::KeyExchange;
     use two_node_ha_sample::FENCED;
 
     use super::super::plan;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::PEER_HOME;
-use two_node_ha_host::peer::keys::KEY;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::keys::KEY;
 use two_node_ha_planner::printable::printable;
 
 use super::transport::Remote;
@@ -90,7 +90,7 @@ pub(super) fn describe(site: &Site, host: &dyn Remote) -> String {
 
 #[cfg(test)]
 mod tests {
-    use two_node_ha_host::peer::next_key;
+    use two_node_ha_peer::next_key;
     use two_node_ha_planner::world::config;
 
     use super::super::transport::Channel;

@@ -12,9 +12,9 @@ use two_node_ha_config::{Config, Database, Node};
 use two_node_ha_datastore::etcd::client::EtcdClient;
 use two_node_ha_datastore::{Datastore as _, Local, PATIENCE};
 use two_node_ha_host::connection::Connection;
-use two_node_ha_host::peer::client::{Client, Peer};
 use two_node_ha_kube::{Api, KubeClient};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::{Client, Peer};
 use two_node_ha_protocol::control::{Request, Response};
 
 use crate::failure::Failure;

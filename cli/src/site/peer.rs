@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use two_node_ha_config::{Config, Node, VolumeKind};
-use two_node_ha_host::peer::client::{Client, Error, Peer};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::{Client, Error, Peer};
 use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_planner::images::{Digest, Name};
 use two_node_ha_planner::record::Resolution;

@@ -4,10 +4,11 @@ use std::fs;
 
 use two_node_ha_config::{Host, PATH, decode, parse};
 use two_node_ha_disk::atomic;
+use two_node_ha_host::holder;
 use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
-use two_node_ha_host::{holder, quorum};
 use two_node_ha_node::FORWARDER_UNIT;
+use two_node_ha_quorum as quorum;
 use two_node_ha_render::corosync;
 
 use super::configuration;

@@ -1,8 +1,8 @@
 //! The encryption of the replication, for a command whose nodes may have no agents yet.
 
 use two_node_ha_config::Config;
-use two_node_ha_host::encryption::pair::{Error, Pair, list_links};
-use two_node_ha_host::encryption::{Encryption, Request};
+use two_node_ha_network::encryption::pair::{Error, Pair, list_links};
+use two_node_ha_network::encryption::{Encryption, Request};
 
 use super::local::Node;
 use super::{Answer, Nodes, Task};

@@ -8,12 +8,12 @@ use two_node_ha_command::{Call, Runner, succeed};
 use two_node_ha_config::{Host, decode, parse_with_warnings};
 use two_node_ha_disk::{atomic, effects, remove_file_if_there, rename_new};
 use two_node_ha_host::links::have_moved;
-use two_node_ha_host::peer::{keys, next_key};
-use two_node_ha_host::release::replacements;
 use two_node_ha_host::store::hold;
 use two_node_ha_host::systemctl;
 use two_node_ha_host::systemd::{JOB, RESTART_OF_THE_AGENT};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::{keys, next_key};
+use two_node_ha_release::replacements;
 
 use super::local::{COROSYNC_KEY, Node, part};
 use super::relocation::Relocation;

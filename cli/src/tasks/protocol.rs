@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use two_node_ha_host::encryption;
-use two_node_ha_host::peer::keys::KeyExchange;
 use two_node_ha_host::snap::membership::JoinSettings;
 use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
+use two_node_ha_network::encryption;
+use two_node_ha_peer::keys::KeyExchange;
 
 use super::relocation::{Progress, Relocation};
 use super::{BackingDevice, Growth, Measured, NodeState, Readdressing, Readiness, Reload};

@@ -8,7 +8,8 @@ use sha2::{Digest as _, Sha256};
 use two_node_ha_command::{Call, describe_error, succeed};
 use two_node_ha_config::{Config, PATH};
 use two_node_ha_drbd as drbd;
-use two_node_ha_host::{live, quorum};
+use two_node_ha_host::live;
+use two_node_ha_quorum as quorum;
 use two_node_ha_render::corosync;
 use two_node_ha_render::drbd::Generation;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use two_node_ha_command::{Call, succeed};
-use two_node_ha_host::peer_ports::PROTOCOL;
+use two_node_ha_network::peer_ports::PROTOCOL;
 
 use super::local::Node;
 

@@ -6,8 +6,8 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use two_node_ha_config::times;
-use two_node_ha_host::peer::client::{Error, Peer};
 use two_node_ha_host::wait;
+use two_node_ha_peer::client::{Error, Peer};
 use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 
 use crate::health::gather::never_set_up;

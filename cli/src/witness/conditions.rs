@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use two_node_ha_host::conditions::COPY_UNCONFIRMED;
+use two_node_ha_conditions::COPY_UNCONFIRMED;
 use two_node_ha_planner::condition::{Condition, Kind};
 
 use crate::health::picture::{PairStatus, WitnessState};

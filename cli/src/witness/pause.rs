@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use two_node_ha_command::{Call, succeed};
-use two_node_ha_host::quorum::{self, COMMAND};
-use two_node_ha_host::{pause, wait};
+use two_node_ha_host::wait;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::observation::Role;
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum as quorum;
+use two_node_ha_quorum::COMMAND;
+use two_node_ha_quorum::pause;
 
 use crate::failure::Failure;
 use crate::site::Site;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use two_node_ha_config::{Config, Node};
 use two_node_ha_host::live;
-use two_node_ha_host::peer::client::{Error, Peer};
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::{Error, Peer};
 use two_node_ha_planner::fitness::VOTER_UNFIT;
 use two_node_ha_planner::observation::Asked;
 use two_node_ha_planner::{State, world};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_command::{Call, Runner as _};
 use two_node_ha_config::{Host, parse};
-use two_node_ha_host::encryption::Request;
 use two_node_ha_host::lock::Lock;
+use two_node_ha_network::encryption::Request;
 use two_node_ha_node::Paths;
 
 use super::witness;

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 use two_node_ha_config::{Config, Host, PEER_HOME, parse};
 use two_node_ha_disk::link::kept_name;
-use two_node_ha_host::encryption::scripted_kernel::ScriptedKernel;
-use two_node_ha_host::encryption::{Answer, Encryption, Request};
 use two_node_ha_host::lock::Lock;
 use two_node_ha_host::store::{Record as _, journal_or_new};
+use two_node_ha_network::encryption::scripted_kernel::ScriptedKernel;
+use two_node_ha_network::encryption::{Answer, Encryption, Request};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::record::Journal;
 

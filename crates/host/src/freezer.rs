@@ -9,7 +9,7 @@ use std::{fs, io};
 use two_node_ha_disk::{list_if_there, private_directory, remove_file_if_there};
 use two_node_ha_node::Paths;
 
-use crate::release::find_pod;
+use crate::process::find_pod;
 
 const SWITCH: &str = "cgroup.freeze";
 

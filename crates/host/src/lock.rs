@@ -10,7 +10,7 @@ pub use two_node_ha_disk::lock::Lock;
 use two_node_ha_disk::lock::{self, Kind};
 use two_node_ha_node::Paths;
 
-use crate::release::has_ended;
+use crate::process::has_ended;
 
 /// How long to wait for a process that is just acquiring the lock.
 const TURN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,7 +1,7 @@
 //! Reads what is mounted at the mount point. A mount is recognised by its device number, not by names.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 use two_node_ha_config::{Config, Volume};
@@ -83,6 +83,34 @@ impl<'a> Line<'a> {
             source,
             stopped,
         })
+    }
+
+    /// The parent mount, and this mount's path within the parent's file system.
+    pub fn place<'b>(&self, all: &'b [Line<'a>]) -> Option<(&'b Line<'a>, PathBuf)> {
+        let parent = all.iter().find(|other| other.id == self.parent)?;
+        let below = Path::new(self.point).strip_prefix(parent.point).ok()?;
+        Some((parent, Path::new(parent.root).join(below)))
+    }
+
+    /// The directory that this mount hides: its file system, and its path within that.
+    pub fn covered(&self, all: &[Line<'a>]) -> Option<((u32, u32), PathBuf)> {
+        let (parent, path) = self.place(all)?;
+        Some((parent.mounted.device, path))
+    }
+
+    /// Whether this mount is `other` or one of its descendants in `all`. Follows parent IDs instead of comparing paths,
+    /// because an older mount that `other` hides also has a path below it.
+    pub fn is_on(&self, other: &Line<'_>, all: &[Line<'_>]) -> bool {
+        let mut mount: &Line<'_> = self;
+        while mount.id != other.id {
+            let parent = all.iter().find(|above| above.id == mount.parent);
+            // The topmost mount may be its own parent.
+            match parent.filter(|above| above.id != mount.id) {
+                Some(above) => mount = above,
+                None => return false,
+            }
+        }
+        true
     }
 }
 

@@ -18,8 +18,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use two_node_ha_config::Config;
-use two_node_ha_host::tls::{self, IdentityError};
 use two_node_ha_node::Paths;
+use two_node_ha_tls as tls;
+use two_node_ha_tls::IdentityError;
 
 use super::api::{Api, ApiError};
 use super::credentials::Credentials;

@@ -7,8 +7,8 @@ use two_node_ha_config::Config;
 use two_node_ha_datastore::dqlite::own_id;
 use two_node_ha_disk::tree;
 use two_node_ha_dqlite::parse_cluster;
-use two_node_ha_host::peer::client::Peer;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_protocol::peer::{Request, Response, VERSION};
 
 /// Added to ssh's connect timeout.

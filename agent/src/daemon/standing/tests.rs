@@ -4,7 +4,7 @@ use std::sync::mpsc::channel;
 
 use two_node_ha_datastore::Local;
 use two_node_ha_datastore::dqlite::own_id;
-use two_node_ha_host::peer::client::Error;
+use two_node_ha_peer::client::Error;
 use two_node_ha_planner::Database;
 use two_node_ha_protocol::peer::{Request, Response};
 

@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_host::peer::client::{Error, Peer};
+use two_node_ha_peer::client::{Error, Peer};
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::observation::Suspended;
 use two_node_ha_planner::split_brain::side::Disk;

@@ -2,9 +2,10 @@ use std::cell::Cell;
 use std::path::Path;
 
 use two_node_ha_config::Config;
-use two_node_ha_host::encryption::scripted_kernel::ScriptedKernel;
-use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_network::encryption::scripted_kernel::ScriptedKernel;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::keepers::Next;
 use two_node_ha_planner::world;

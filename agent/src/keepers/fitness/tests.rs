@@ -5,11 +5,12 @@ use std::sync::Mutex;
 
 use serde_json::json;
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_host::network::LastInterfaces;
-use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_host::store::Record as _;
 use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
+use two_node_ha_network::LastInterfaces;
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::keepers::detour::State;
 use two_node_ha_planner::world;
@@ -290,7 +291,7 @@ fn a_link_is_watched_under_its_alternative_name_and_an_unknown_one_lacks_no_carr
             prefix: 24,
             nic: Some(nic.into()),
         }];
-        let links = [two_node_ha_host::network::Interface {
+        let links = [two_node_ha_network::Interface {
             name: "eth0".into(),
             other_names: vec!["enp0s18".into()],
             ..Default::default()

@@ -8,7 +8,8 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use two_node_ha_host::network::{self, LastInterfaces};
+use two_node_ha_network as network;
+use two_node_ha_network::LastInterfaces;
 use two_node_ha_planner::fitness::{Flaw, Part};
 use two_node_ha_planner::printable::printable;
 

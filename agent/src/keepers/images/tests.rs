@@ -6,9 +6,10 @@ use std::path::Path;
 
 use serde_json::json;
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::condition::expect_raised;
 use two_node_ha_planner::images::{Blob, Description, Rank};
 use two_node_ha_planner::keepers::Next;

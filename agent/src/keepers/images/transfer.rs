@@ -11,10 +11,11 @@ use two_node_ha_config::rounded_size;
 use two_node_ha_disk::effects;
 use two_node_ha_host::containerd::import::{Archive, Import};
 use two_node_ha_host::containerd::{self, Containerd};
-use two_node_ha_host::peer::client::{self, Client};
 use two_node_ha_host::store::image_transfer::ImageTransfer;
 use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_kube::kubelet::DiskThresholds;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Client;
 use two_node_ha_planner::images::{Description, Digest, MOST, Name};
 use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
 

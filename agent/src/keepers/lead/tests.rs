@@ -3,8 +3,9 @@ use std::fs;
 use std::path::Path;
 
 use two_node_ha_command::scripted::Scripted;
-use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::condition::{Condition, expect_raised};
 use two_node_ha_planner::keepers::lead::Lead::{self as Is, Ahead, Behind, Chosen, Even};
 use two_node_ha_planner::world;

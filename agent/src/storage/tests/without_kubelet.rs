@@ -1,6 +1,7 @@
 use std::cell::Cell;
 
-use two_node_ha_host::peer::client::{self, Peer};
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_protocol::peer::{Order, Request, Response};
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::path::Path;
 
-use two_node_ha_host::peer::client::{Error, Peer};
+use two_node_ha_peer::client::{Error, Peer};
 use two_node_ha_protocol::peer::{Request, Response};
 
 use super::*;

@@ -6,11 +6,12 @@ use two_node_ha_command::{Call, succeed};
 use two_node_ha_config::VolumeKind;
 use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_host::backing_disk::{NEWEST_COPY_LOST, STORAGE_NEWEST_COPY_LOST};
-use two_node_ha_host::{quorum, snap, wait};
+use two_node_ha_host::{snap, wait};
 use two_node_ha_pacemaker::consent;
 use two_node_ha_planner::condition::Condition;
 use two_node_ha_planner::keepers::lead::{Holding, Lead};
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum as quorum;
 
 use super::{Args, Choice, carry_out};
 use crate::commands::older_data::{Renewal, renew_epoch};

@@ -178,7 +178,7 @@ fn go_on(
     }
     carry_out::drbd_is_up(runner, config, deadline)?;
     // The question to the witness has made a new connection.
-    two_node_ha_host::quorum::note_connection(runner, &site.paths, config);
+    two_node_ha_quorum::note_connection(runner, &site.paths, config);
     seen.unconfirmed |= Unconfirmed::new(&site.paths.run_of_volume()).is_marked();
     seen.copy = copy::look(runner, &config.volume.resource)?;
     let older = seen

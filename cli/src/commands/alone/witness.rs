@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use two_node_ha_command::Runner;
-use two_node_ha_host::quorum::{self, COMMAND};
 use two_node_ha_host::wait;
 use two_node_ha_pacemaker::consent;
 use two_node_ha_pacemaker::lock::Lock;
+use two_node_ha_quorum as quorum;
+use two_node_ha_quorum::COMMAND;
 
 use crate::site::Site;
 use crate::waiting::waiting_for;

@@ -1,8 +1,8 @@
 //! Switches the encryption of a running pair on or off, through the agents' channel. DRBD stays connected.
 
 use two_node_ha_config::PATH;
-use two_node_ha_host::encryption::pair::{Error, Pair, list_links, through_agent};
-use two_node_ha_host::encryption::{Stage, read_stage};
+use two_node_ha_network::encryption::pair::{Error, Pair, list_links, through_agent};
+use two_node_ha_network::encryption::{Stage, read_stage};
 
 use crate::site::Site;
 

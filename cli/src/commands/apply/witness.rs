@@ -8,8 +8,9 @@ use std::time::Duration;
 use two_node_ha_command::Runner;
 use two_node_ha_config::{Config, PATH};
 use two_node_ha_host::systemd::JOB;
-use two_node_ha_host::{quorum, wait};
+use two_node_ha_host::wait;
 use two_node_ha_planner::keepers::quorum::Votes;
+use two_node_ha_quorum as quorum;
 
 use super::{Args, held, lines};
 use crate::commands::until_both::until_spare;

@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use two_node_ha_config::{Storage, VolumeKind};
 use two_node_ha_host::containerd::Containerd;
-use two_node_ha_host::release::containers;
 use two_node_ha_kube::source::Direction;
 use two_node_ha_planner::claims::Chore;
 use two_node_ha_planner::claims::listing::Entry;
 use two_node_ha_protocol::storage::ClaimsOrder;
+use two_node_ha_release::containers;
 
 use super::pair::{Options, selected_node};
 use super::snapshots::Session;

@@ -12,9 +12,9 @@ use two_node_ha_command as command;
 use two_node_ha_command::{Call, Runner};
 use two_node_ha_config::{Notify, Webhook};
 use two_node_ha_host::shell;
-use two_node_ha_host::tls;
 use two_node_ha_node::Paths;
 use two_node_ha_planner::printable::printable;
+use two_node_ha_tls as tls;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 pub use super::forms::Message;

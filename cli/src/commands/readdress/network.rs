@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use two_node_ha_command::{Runner as _, has_answered};
 use two_node_ha_config::Config;
 use two_node_ha_datastore::PATIENCE;
-use two_node_ha_host::encryption::{Link, Stage, read_stage};
+use two_node_ha_network::encryption::{Link, Stage, read_stage};
 
 use crate::site::Site;
 use crate::tasks::{Nodes, Task};

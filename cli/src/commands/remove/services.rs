@@ -48,12 +48,12 @@ impl Services<'_> {
         outln!("stopping the agent and the databases");
         self.systemctl(&["stop", "two-node-ha-k8s.service"], &[])?;
         if self.site.me.cable_address.is_some() {
-            if let Err(error) = two_node_ha_host::detour::end(&self.site.runner) {
+            if let Err(error) = two_node_ha_network::detour::end(&self.site.runner) {
                 errln!("warning: {error}. A reboot removes that route");
             }
         }
         if let Err(error) =
-            two_node_ha_host::shut_links::open_all(&self.site.runner, &self.site.peer)
+            two_node_ha_network::shut_links::open_all(&self.site.runner, &self.site.peer)
         {
             errln!("warning: {error}. A reboot removes that rule");
         }

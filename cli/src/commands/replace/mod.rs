@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use two_node_ha_config::VolumeKind;
-use two_node_ha_host::encryption::{Stage, read_stage};
 use two_node_ha_host::snap::membership::k8s::join_options::JoinOptions;
 use two_node_ha_host::snap::membership::k8s::kept_files::KeptFiles;
 use two_node_ha_host::snap::membership::{self, JoinSettings};
+use two_node_ha_network::encryption::{Stage, read_stage};
 use two_node_ha_planner::printable::printable;
 
 use super::serving::until_both_serve;

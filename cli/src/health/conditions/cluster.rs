@@ -1,9 +1,9 @@
 //! What is wrong with the nodes and the resources, by the status of Pacemaker.
 
 use two_node_ha_config::{Config, FloatingAddress};
-use two_node_ha_host::pause::{MAINTENANCE, raise_maintenance};
 use two_node_ha_pacemaker::Status;
 use two_node_ha_planner::condition::{Condition, Kind};
+use two_node_ha_quorum::pause::{MAINTENANCE, raise_maintenance};
 
 use super::fencing::is_about_device;
 use crate::health::picture::{Node, PairStatus};

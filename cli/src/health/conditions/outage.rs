@@ -1,9 +1,9 @@
 //! A pair without a voter that gets none by itself. That is no lack of a spare: the API is away until a person acts.
 
-use two_node_ha_host::pause::MAINTENANCE;
 use two_node_ha_planner::State;
 use two_node_ha_planner::condition::{Condition, Severity};
 use two_node_ha_planner::observation::Role;
+use two_node_ha_quorum::pause::MAINTENANCE;
 
 use crate::health::picture::{Node, PairStatus};
 

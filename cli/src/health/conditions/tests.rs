@@ -342,7 +342,7 @@ fn a_failed_drill_stays_a_warning() {
 fn what_both_nodes_have_is_one_condition_and_still_keeps_the_spare_from_taking_over() {
     let pair = changed(|pair| {
         for node in &mut pair.nodes {
-            let off = two_node_ha_host::conditions::HANDLERS_OFF.raise("off");
+            let off = two_node_ha_conditions::HANDLERS_OFF.raise("off");
             node.status.as_mut().unwrap().raise(off);
         }
     });
@@ -396,7 +396,7 @@ fn a_spare_on_which_the_role_has_failed_too_often_cannot_take_over() {
 #[test]
 fn an_outage_that_needs_a_person_is_blocked_and_begins_with_what_ends_it() {
     let unconfirmed = |pair: &mut PairStatus| {
-        let condition = two_node_ha_host::conditions::COPY_UNCONFIRMED.raise("it is not confirmed");
+        let condition = two_node_ha_conditions::COPY_UNCONFIRMED.raise("it is not confirmed");
         pair.nodes[1].status.as_mut().unwrap().raise(condition);
     };
     for (pair, id) in [
@@ -455,7 +455,7 @@ fn a_voter_that_is_lost_during_a_maintenance_is_an_outage_for_the_stopped_spare(
         let pair = without_voter(|pair| {
             pair.cluster = Err(NoCluster::Stopped(String::new()));
             let spare = pair.nodes[1].status.as_mut().unwrap();
-            spare.raise(two_node_ha_host::pause::raise_maintenance());
+            spare.raise(two_node_ha_quorum::pause::raise_maintenance());
             spare.drbd.peer_role = peer_role;
         });
         let advice = pair.conditions()[0].advice();
@@ -477,7 +477,7 @@ fn a_voter_that_is_lost_during_a_maintenance_is_an_outage_for_the_stopped_spare(
 fn a_spare_that_a_maintenance_has_stopped_is_not_to_be_started() {
     let paused = |change: fn(&mut PairStatus)| {
         let mut pair = with_agent(1, |spare| {
-            spare.raise(two_node_ha_host::pause::raise_maintenance())
+            spare.raise(two_node_ha_quorum::pause::raise_maintenance())
         });
         change(&mut pair);
         pair.conditions()
@@ -533,7 +533,7 @@ fn a_stopped_spare_that_cannot_read_drbd_reports_no_outage() {
     let pair = without_voter(|pair| {
         pair.cluster = Err(NoCluster::Stopped(String::new()));
         let spare = pair.nodes[1].status.as_mut().unwrap();
-        spare.raise(two_node_ha_host::pause::raise_maintenance());
+        spare.raise(two_node_ha_quorum::pause::raise_maintenance());
         spare.drbd = fail_to_read_drbd();
     });
     assert_eq!(pair.outlook().0, Outlook::Unsettled);

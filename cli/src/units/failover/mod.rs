@@ -22,9 +22,10 @@ use two_node_ha_config::LogLevel;
 use two_node_ha_host::connection::Connection;
 use two_node_ha_host::holder;
 use two_node_ha_host::lock::Lock;
-use two_node_ha_host::release::{self, EarlierRelease, LogThread};
 use two_node_ha_node::{FAILOVER_UNIT, Paths};
 use two_node_ha_protocol::control::Request;
+use two_node_ha_release as release;
+use two_node_ha_release::{EarlierRelease, LogThread};
 
 use crate::exit;
 use crate::units::logging;

@@ -12,10 +12,11 @@ use std::{env, fs};
 
 use two_node_ha_command::{Call, System, succeed};
 use two_node_ha_config::{LogLevel, Storage, VolumeKind};
-use two_node_ha_host::release::{self, LogThread};
 use two_node_ha_host::{holder, lock, mounts};
 use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
+use two_node_ha_release as release;
+use two_node_ha_release::LogThread;
 
 use super::logging;
 use super::voter::{Answer, Code, print, report};

@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use two_node_ha_config::{PodFailover, times};
-use two_node_ha_host::quorum::order;
-use two_node_ha_host::release::containers;
 use two_node_ha_host::systemctl;
 use two_node_ha_node::boot;
 use two_node_ha_protocol::peer::{Order, Response};
+use two_node_ha_quorum::order;
+use two_node_ha_release::containers;
 
 use super::COMMAND;
 use crate::failure::Failure;

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use two_node_ha_command::{Call, Error, Exit, Output};
 use two_node_ha_config::{Config, Node};
 use two_node_ha_host::lock;
-use two_node_ha_host::peer::client::{self, Peer};
 use two_node_ha_kube::scripted::{ScriptedApi, node, pod};
 use two_node_ha_kube::{Api, ApiError};
 use two_node_ha_node::Paths;
+use two_node_ha_peer::client;
+use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::world;
 use two_node_ha_protocol::{control, peer};
 

@@ -19,8 +19,9 @@ use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::{DiskState, Resource};
-use two_node_ha_host::{probe, quorum};
+use two_node_ha_network::probe;
 use two_node_ha_node::Paths;
+use two_node_ha_quorum as quorum;
 
 use crate::failure::Failure;
 use crate::health::copy::{self, Freshness};

@@ -12,10 +12,11 @@ use two_node_ha_copies::unconfirmed::Unconfirmed;
 use two_node_ha_disk::remove_file_if_there;
 use two_node_ha_drbd::query;
 use two_node_ha_host::systemctl;
-use two_node_ha_host::{quorum, wait};
+use two_node_ha_host::wait;
 use two_node_ha_node::Paths;
 use two_node_ha_pacemaker::consent;
 use two_node_ha_planner::keepers::quorum::{may_ask_witness, plan_handover};
+use two_node_ha_quorum as quorum;
 use two_node_ha_render::witness::WATCHDOG_LINK;
 
 use crate::config_file::{Selection, site};

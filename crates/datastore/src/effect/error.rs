@@ -6,9 +6,9 @@ use std::path::Path;
 
 use two_node_ha_disk as disk;
 use two_node_ha_dqlite::{ReadError, WriteError, recovery};
+use two_node_ha_peer::client;
 pub use two_node_ha_planner::machine::FailureKind;
 
-use two_node_ha_host::peer::client;
 use two_node_ha_host::{store, systemd};
 
 use crate::raft_repair;

@@ -13,8 +13,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use two_node_ha_config::{Config, Node};
-use two_node_ha_host::{socket, tls};
+use two_node_ha_host::socket;
 use two_node_ha_node::Paths;
+use two_node_ha_tls as tls;
 
 use crate::grpc::{self, Connection};
 

@@ -279,7 +279,7 @@ fn a_resource_that_is_not_up_has_no_usable_data() {
 
 #[test]
 fn a_cluster_that_does_not_say_whether_it_has_quorum_has_none() {
-    const CIB: &str = include_str!("../../../../crates/pacemaker/tests/fixtures/cib.2.1.5.xml");
+    const CIB: &str = include_str!("../../../pacemaker/tests/fixtures/cib.2.1.5.xml");
     let subject = case(view()).subject;
     let seen = |text: &str| View::of(&parse_cib(text).unwrap(), &subject).quorum;
     assert!(seen(CIB));

@@ -19,7 +19,7 @@ const GRACE: u64 = 3600;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastBackup {
-    format: u32,
+    pub format: u32,
     /// Unix time of the last one that has succeeded.
     pub succeeded: Option<u64>,
     /// Why the last one has failed, if it has.
@@ -138,51 +138,9 @@ impl LastBackup {
 
 #[cfg(test)]
 mod tests {
-    use two_node_ha_planner::condition::expect_raised;
     use two_node_ha_sample::contract::fixtures;
 
     use super::*;
-
-    #[test]
-    fn a_backup_that_another_voter_has_begun_is_a_failure_here() {
-        let root = tempfile::tempdir().unwrap();
-        let (paths, mut config) = (
-            Paths::rooted(root.path().into()),
-            two_node_ha_planner::world::config(),
-        );
-        config.backup.schedule = Schedule::Daily;
-        config.backup.repository = Some(two_node_ha_config::Repository {
-            location: "/r".into(),
-            password_file: "/p".into(),
-            environment_file: None,
-        });
-        [paths.run(), paths.mount_point(&config)]
-            .iter()
-            .for_each(|one| std::fs::create_dir_all(one).unwrap());
-        let begun = LastBackup {
-            succeeded: Some(7),
-            begun_by: Some("hatwo".into()),
-            ..LastBackup::read_sent(&paths, &config)
-        };
-        begun.write(&paths.last_sent_backup(&config)).unwrap();
-        let all = crate::conditions::find(&paths, &config, true, 8);
-        assert!(
-            expect_raised("repository-backup-failed", &all)
-                .what
-                .ends_with("interrupted on hatwo")
-        );
-        assert_eq!(
-            summarize(&paths, &config, true).unwrap().repository,
-            Some(7)
-        );
-        assert_eq!(summarize(&paths, &config, false), None);
-
-        let _running = crate::lock::take(&paths, &paths.backup_lock()).unwrap();
-        assert_eq!(
-            [8, 50 * 3600].map(|now| LastBackup::check_sent(&paths, &config, None, now).is_some()),
-            [false, true]
-        );
-    }
 
     #[test]
     fn a_failed_or_overdue_backup_is_a_warning_while_there_is_a_schedule() {
