@@ -3,8 +3,7 @@
 use std::fmt::Write as _;
 
 use clap::Command;
-
-use crate::output::wrapped;
+use two_node_ha_site::output::wrapped;
 
 /// Every command that is not hidden, in the order in which a pair meets them.
 const GROUPS: [(&str, &[&str]); 5] = [

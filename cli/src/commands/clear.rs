@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use two_node_ha_command::{Call, Exit, Runner, describe_error};
 use two_node_ha_config::{Config, Storage};
-
-use crate::config_file::{Selection, site};
-use crate::failure::Failure;
-use crate::site::Site;
+use two_node_ha_site::Site;
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::failure::Failure;
 
 /// Clear Pacemaker's failure counts, and the constraints left by moves
 ///
@@ -28,7 +27,7 @@ pub fn run(args: &Args) -> Result<(), Failure> {
     go(&site(&args.selection)?)
 }
 
-pub(super) fn go(site: &Site) -> Result<(), Failure> {
+pub fn go(site: &Site) -> Result<(), Failure> {
     forget(&site.config, &site.runner)?;
     let last = site.paths.last_move();
     two_node_ha_disk::remove_file_if_there(&last)

@@ -14,11 +14,12 @@ use two_node_ha_network::encryption::{Stage, read_stage};
 use two_node_ha_network::peer_ports;
 use two_node_ha_node::Paths;
 use two_node_ha_peer::keys;
+use two_node_ha_site::config_file::{Selection, Unusable, choose, site};
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::output;
+use two_node_ha_site::output::finished;
+use two_node_ha_site::{PeerAgent, Site};
 
-use crate::config_file::{Selection, Unusable, choose, site};
-use crate::failure::Failure;
-use crate::output::{self, finished};
-use crate::site::{PeerAgent, Site};
 use crate::units::returning;
 
 /// What to do with the channel.

@@ -13,11 +13,11 @@ use two_node_ha_node::Paths;
 use two_node_ha_render::drbd::Generation;
 use two_node_ha_render::pacemaker;
 use two_node_ha_render::{corosync, multipath};
-
-use crate::config_file::{located, read};
-use crate::failure::Failure;
-use crate::output::failed;
-use crate::setup::rendered::{self, secret};
+use two_node_ha_site::config_file::{located, read};
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::output::failed;
+use two_node_ha_site::setup::rendered;
+use two_node_ha_site::setup::rendered::secret;
 
 /// Print what DRBD, Corosync, Pacemaker or multipathd needs, from the configuration.
 ///

@@ -9,12 +9,11 @@ use two_node_ha_config::Storage;
 use two_node_ha_disk::atomic::replace_with_mode;
 use two_node_ha_node::Paths;
 use two_node_ha_node::clock;
+use two_node_ha_procedures::pair::RemoteJournal;
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::output;
 use two_node_ha_timeline::{ANCHOR, FIELDS, Record, Takeover, picture, rebuild, senders, text};
-
-use crate::config_file::{Selection, site};
-use crate::failure::Failure;
-use crate::output::{self};
-use crate::pair::RemoteJournal;
 
 /// Show the last takeover: which components it waited for, and how long
 ///

@@ -10,8 +10,7 @@ use two_node_ha_config::times::K8SD_AFTER_PODS;
 use two_node_ha_host::snap::revision::restarts_network;
 use two_node_ha_host::wait;
 use two_node_ha_kube::{Api, ApiError, lease, pod};
-
-use crate::site::Site;
+use two_node_ha_site::Site;
 
 const BETWEEN: Duration = Duration::from_secs(3);
 /// So many looks in a row find no pod that starts. A new leader needs that long to replace one.

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use two_node_ha_agent::daemon;
 use two_node_ha_node::Paths;
+use two_node_ha_site::config_file::{Selection, choose};
+use two_node_ha_site::exit;
 
-use crate::config_file::{Selection, choose};
-use crate::exit;
 use crate::units::logging;
 
 /// Runs the agent until SIGTERM.

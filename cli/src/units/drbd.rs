@@ -8,10 +8,10 @@ use std::process::{Command, ExitCode};
 
 use two_node_ha_agent::lead_guard::{self, Moment};
 use two_node_ha_node::Paths;
+use two_node_ha_site::config_file::{Selection, choose};
+use two_node_ha_site::{Site, VolumeSite};
 
 use super::voter::{Answer, Code, report};
-use crate::config_file::{Selection, choose};
-use crate::site::{Site, VolumeSite};
 
 const ORIGINAL: &str = "/usr/lib/ocf/resource.d/linbit/drbd";
 

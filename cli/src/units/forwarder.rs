@@ -8,8 +8,8 @@ use two_node_ha_agent::forwarder::control::{self, Mode};
 use two_node_ha_agent::forwarder::{self, Settings};
 use two_node_ha_config::LogLevel;
 use two_node_ha_node::Paths;
+use two_node_ha_site::output::finished;
 
-use crate::output::finished;
 use crate::units::logging;
 
 /// The API server opens one connection per resource type: about a hundred, plus one per custom resource type.
@@ -59,5 +59,5 @@ pub fn run(command: &Command) -> ExitCode {
         }
         Command::Listen => control::send(&socket, Mode::Listen),
     };
-    finished(result.map_err(crate::failure::Failure::from))
+    finished(result.map_err(two_node_ha_site::failure::Failure::from))
 }

@@ -10,10 +10,10 @@ use two_node_ha_datastore::etcd::environment;
 use two_node_ha_host::links::revision::Backend;
 use two_node_ha_host::snap::arguments::Arguments;
 use two_node_ha_node::{ETCD_ENVIRONMENT, Paths};
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::exit;
 
 use super::after_pods::wait_for_pods;
-use crate::config_file::{Selection, site};
-use crate::exit;
 
 /// Arguments of `gate`.
 #[derive(Debug, clap::Args)]

@@ -11,8 +11,7 @@ use std::time::{Duration, Instant};
 
 use two_node_ha_loopdev::{AttachRequest, Device, Error, Host, Link, attach, detach, status};
 use two_node_ha_node::Paths;
-
-use crate::{exit, output};
+use two_node_ha_site::{exit, output};
 
 /// The loop device under the DRBD volume
 #[derive(Debug, Clone, clap::Args)]

@@ -3,6 +3,11 @@
 use std::time::{Duration, Instant};
 
 use two_node_ha_config::LogLevel;
+use two_node_ha_health::conditions::{
+    CANNOT_FENCE, FENCING_OFF, SPARE_UNFIT, WITNESS_AWAY, WITNESS_UNAPPLIED,
+};
+use two_node_ha_health::picture::PairStatus;
+use two_node_ha_health::picture_of;
 use two_node_ha_host::store::last_move::LastMove;
 use two_node_ha_host::store::{self, Record as _};
 use two_node_ha_host::wait;
@@ -10,19 +15,14 @@ use two_node_ha_node::clock;
 use two_node_ha_planner::condition::{Condition, Kind, Severity};
 use two_node_ha_planner::fitness::VOTER_UNFIT;
 use two_node_ha_planner::images::{IMAGE_MISSING, IMAGES_UNCHECKED};
+use two_node_ha_procedures::commands::r#move::{Progress, hand_over_with};
+use two_node_ha_procedures::pair;
+use two_node_ha_site::Site;
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::workloads::followers::Followers;
 
 use super::logging;
-use crate::commands::r#move::{Progress, hand_over_with};
-use crate::config_file::{Selection, site};
-use crate::failure::Failure;
-use crate::health::conditions::{
-    CANNOT_FENCE, FENCING_OFF, SPARE_UNFIT, WITNESS_AWAY, WITNESS_UNAPPLIED,
-};
-use crate::health::picture::PairStatus;
-use crate::health::picture_of;
-use crate::pair;
-use crate::site::Site;
-use crate::workloads::followers::Followers;
 
 const WITHIN: Duration = Duration::from_secs(600);
 /// The checks of a move may wait for Kubernetes. After so long, both nodes are asked again.
@@ -152,11 +152,11 @@ fn find_reason(pair: &PairStatus, is_cut_off: bool) -> Result<String, Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use two_node_ha_health::Outlook;
+    use two_node_ha_health::situations::{agents, of, resyncing_agents};
     use two_node_ha_planner::fitness::SPARE_CANNOT_SERVE;
 
     use super::*;
-    use crate::health::Outlook;
-    use crate::health::situations::{agents, of, resyncing_agents};
     use two_node_ha_protocol::control::Status;
 
     /// As the spare sees it.

@@ -6,12 +6,11 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use two_node_ha_config::times;
+use two_node_ha_health::gather::never_set_up;
 use two_node_ha_host::wait;
 use two_node_ha_peer::client::{Error, Peer};
 use two_node_ha_protocol::peer::{Order, Request, Response, VERSION};
-
-use crate::health::gather::never_set_up;
-use crate::site::Site;
+use two_node_ha_site::Site;
 
 /// How long the network may take to give this node its address, from which ssh connects.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(15);

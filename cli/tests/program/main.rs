@@ -2,6 +2,7 @@
 #![allow(clippy::expect_used, clippy::unwrap_used)] // A test that panics has failed.
 
 mod backup;
+mod claims;
 mod configuration;
 mod copies;
 mod forwarder;

@@ -26,8 +26,8 @@ use two_node_ha_node::{FAILOVER_UNIT, Paths};
 use two_node_ha_protocol::control::Request;
 use two_node_ha_release as release;
 use two_node_ha_release::{EarlierRelease, LogThread};
+use two_node_ha_site::exit;
 
-use crate::exit;
 use crate::units::logging;
 use hold::{Action, End, Hold, Message, Wanted};
 
@@ -203,14 +203,15 @@ fn connect(paths: &Paths, wanted: Wanted, send: &Sender<Received>) {
     };
     let work = move || {
         let lost = |why: String| Received::Message(Message::Lost(why));
-        let mut connection =
-            match Connection::open(&paths, &request).map_err(crate::failure::Failure::from) {
-                Ok(connection) => connection,
-                Err(why) => {
-                    let _ = sender.send(lost(why.to_string()));
-                    return;
-                }
-            };
+        let mut connection = match Connection::open(&paths, &request)
+            .map_err(two_node_ha_site::failure::Failure::from)
+        {
+            Ok(connection) => connection,
+            Err(why) => {
+                let _ = sender.send(lost(why.to_string()));
+                return;
+            }
+        };
         let first = match connection.writer() {
             Ok(writer) => Received::Connected(writer),
             Err(why) => lost(why),

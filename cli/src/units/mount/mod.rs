@@ -17,11 +17,11 @@ use two_node_ha_node::Paths;
 use two_node_ha_planner::observation::Mount;
 use two_node_ha_release as release;
 use two_node_ha_release::LogThread;
+use two_node_ha_site::Agent;
+use two_node_ha_site::failure::Failure;
 
 use super::logging;
 use super::voter::{Answer, Code, print, report};
-use crate::failure::Failure;
-use crate::site::Agent;
 
 const STORAGE_OPTIONS: &str = "prjquota,nosuid,nodev";
 

@@ -12,11 +12,11 @@ use two_node_ha_node::boot;
 use two_node_ha_pacemaker::query;
 use two_node_ha_planner::workloads::Pod;
 use two_node_ha_planner::workloads::shutdown::{list_kept, list_remaining, list_waves};
+use two_node_ha_site::Site;
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::workloads::drain::list_claim_users;
 
 use super::COMMAND;
-use crate::failure::Failure;
-use crate::site::Site;
-use crate::workloads::drain::list_claim_users;
 
 /// The node attribute that says that a node is shutting down. Pacemaker forgets it when the node has left. It needs no
 /// login, which a machine refuses while it shuts down.

@@ -8,10 +8,10 @@ use two_node_ha_node::boot;
 use two_node_ha_protocol::peer::{Order, Response};
 use two_node_ha_quorum::order;
 use two_node_ha_release::containers;
+use two_node_ha_site::Site;
+use two_node_ha_site::failure::Failure;
 
 use super::COMMAND;
-use crate::failure::Failure;
-use crate::site::Site;
 
 pub(super) fn run(site: &Site) -> Result<(), Failure> {
     if site.config.workloads.failover != PodFailover::Fenced {

@@ -11,11 +11,10 @@ mod tests;
 use std::time::Duration;
 
 use two_node_ha_command::Runner;
+use two_node_ha_health::gather::never_set_up;
 use two_node_ha_host::systemctl;
-
-use crate::config_file::{Selection, site};
-use crate::failure::Failure;
-use crate::health::gather::never_set_up;
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::failure::Failure;
 
 /// The time limit of a question to systemd or Pacemaker.
 const COMMAND: Duration = Duration::from_secs(5);

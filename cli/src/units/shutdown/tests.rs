@@ -14,9 +14,9 @@ use two_node_ha_peer::client;
 use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::world;
 use two_node_ha_protocol::{control, peer};
+use two_node_ha_site::{Outside, SharedOutside, Site};
 
 use super::*;
-use crate::site::{Outside, SharedOutside, Site};
 
 const HEALTHY: &str = include_str!("../../../../crates/pacemaker/tests/fixtures/healthy.3.0.0.xml");
 /// Only a hang reaches it.

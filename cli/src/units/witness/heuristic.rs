@@ -19,13 +19,13 @@ use two_node_ha_command::Runner;
 use two_node_ha_config::Config;
 use two_node_ha_copies::witness_connection;
 use two_node_ha_drbd::{DiskState, Resource};
+use two_node_ha_health::copy;
+use two_node_ha_health::copy::Freshness;
 use two_node_ha_network::probe;
 use two_node_ha_node::Paths;
 use two_node_ha_quorum as quorum;
-
-use crate::failure::Failure;
-use crate::health::copy::{self, Freshness};
-use crate::site::Site;
+use two_node_ha_site::Site;
+use two_node_ha_site::failure::Failure;
 
 #[derive(Debug, PartialEq, Eq)]
 enum Answer {

@@ -18,12 +18,11 @@ use two_node_ha_pacemaker::consent;
 use two_node_ha_planner::keepers::quorum::{may_ask_witness, plan_handover};
 use two_node_ha_quorum as quorum;
 use two_node_ha_render::witness::WATCHDOG_LINK;
-
-use crate::config_file::{Selection, site};
-use crate::failure::Failure;
-use crate::output::{failed, finished};
-use crate::setup::watchdog;
-use crate::site::Site;
+use two_node_ha_site::Site;
+use two_node_ha_site::config_file::{Selection, site};
+use two_node_ha_site::failure::Failure;
+use two_node_ha_site::output::{failed, finished};
+use two_node_ha_site::setup::watchdog;
 
 #[derive(Debug, Clone, clap::Subcommand)]
 pub enum Command {

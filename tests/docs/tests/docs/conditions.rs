@@ -1,4 +1,4 @@
-//! Every kind of condition against the runbook and the tests. `cli/src/health/channels.rs` follows each through the
+//! Every kind of condition against the runbook and the tests. `cli/health/src/channels.rs` follows each through the
 //! channels.
 
 use two_node_ha_docs::{conditions, read, sources};

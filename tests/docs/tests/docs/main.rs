@@ -3,7 +3,6 @@
 
 mod advice;
 mod architecture;
-mod circles;
 mod conditions;
 mod configuration;
 mod contracts;

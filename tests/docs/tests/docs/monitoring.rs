@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use two_node_ha_docs::read;
 
 /// All metrics, as the agent's own test holds them to the program.
-const PRINTED: &str = "cli/src/commands/metrics/golden.prom";
+const PRINTED: &str = "cli/health/src/commands/metrics/golden.prom";
 const ALERTS: &str = "packaging/prometheus/two-node-ha.rules.yml";
 const TESTS: &str = "packaging/prometheus/two-node-ha.rules.test.yml";
 const DASHBOARD: &str = "packaging/grafana/two-node-ha.json";
