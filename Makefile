@@ -79,7 +79,7 @@ recording: ## docs/demo.svg, the README's recording of `make demo`
 .PHONY: model
 model: ## two nodes explored together, with three faults each time (some minutes, some gigabytes)
 	TWO_NODE_HA_MODEL_FAULTS=3 TWO_NODE_HA_MODEL_WORLDS=$${TWO_NODE_HA_MODEL_WORLDS:-10000000} \
-		$(CARGO) test --locked -p two-node-ha-planner two_nodes::with_fencing_every -- --nocapture
+		$(CARGO) test --locked -p two-node-ha-model two_nodes::with_fencing_every -- --nocapture
 
 .PHONY: mutants
 mutants: ## what decides and guards, changed one thing at a time: a test has to fail (a day; goes on where it was ended)

@@ -4,11 +4,11 @@
 #![allow(missing_docs)]
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
-mod act;
+pub mod act;
 pub mod daemon;
 pub mod forwarder;
 pub mod gate;
-mod keepers;
+pub mod keepers;
 mod observe;
 mod storage;
 mod thread;

@@ -32,7 +32,7 @@ struct Inner {
 
 /// The loop's handle of the monitor.
 #[derive(Debug)]
-pub(super) struct DatastoreMonitor {
+pub struct DatastoreMonitor {
     inner: Arc<Inner>,
     interval: Duration,
     /// Interval between two checks of the watches of k8s-dqlite.
@@ -140,8 +140,8 @@ impl DatastoreMonitor {
     }
 
     /// The sequence number that a read starting now would carry; `None` while the voter's reads are off.
-    #[cfg(test)]
-    pub(super) fn round(&self) -> Option<u64> {
+    #[cfg(feature = "testing")]
+    pub fn round(&self) -> Option<u64> {
         match self.inner.lock().mode {
             Mode::None | Mode::Excused | Mode::Spare { .. } => None,
             Mode::Running { round, .. } => Some(round),

@@ -6,9 +6,6 @@
 //! systemd's watchdog and for periodic checks, such as those of the datastore.
 
 mod configuration;
-#[cfg(test)]
-#[path = "../../tests/crash/mod.rs"]
-mod crash;
 mod datastore_monitor;
 mod failures;
 mod housekeeping;
@@ -20,12 +17,12 @@ mod peer_copy;
 #[cfg(test)]
 mod peer_files;
 mod peer_orders;
-mod ports;
-mod questions;
+pub mod ports;
+pub mod questions;
 mod reporting;
 mod returning_peer;
 mod serve;
-mod shared;
+pub mod shared;
 mod sickness;
 #[cfg(test)]
 mod socket_tests;
@@ -36,9 +33,9 @@ mod takeover_history;
 #[cfg(test)]
 mod tests;
 mod thrashing;
-pub(crate) mod trust;
+pub mod trust;
 mod turn;
-mod worker;
+pub mod worker;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -129,20 +126,20 @@ impl From<Input> for Message {
 const NO_NODE: &str = "this host is neither of the two nodes";
 
 /// The interfaces through which the loop reaches the outside world, replaced in tests.
-struct Interfaces {
-    questions: Box<dyn Questions>,
-    jobs: Box<dyn Jobs>,
-    ports: Box<dyn Ports>,
-    interrupt: Interrupt,
-    clock: Clock,
+pub struct Interfaces {
+    pub questions: Box<dyn Questions>,
+    pub jobs: Box<dyn Jobs>,
+    pub ports: Box<dyn Ports>,
+    pub interrupt: Interrupt,
+    pub clock: Clock,
 }
 
 /// Returns the time since the agent started.
 type Clock = Box<dyn Fn() -> Moment>;
 
 /// The loop's state.
-struct Daemon {
-    machine: Machine,
+pub struct Daemon {
+    pub machine: Machine,
     clock: Clock,
     config: Arc<Config>,
     /// The peer's name.
@@ -156,10 +153,10 @@ struct Daemon {
     ports: Box<dyn Ports>,
     /// Set when the current job should stop early. The machine decides that.
     interrupt: Interrupt,
-    messages: Receiver<Message>,
+    pub messages: Receiver<Message>,
     notify: Notify,
     /// Reads the voter's datastore at an interval.
-    datastore_monitor: DatastoreMonitor,
+    pub datastore_monitor: DatastoreMonitor,
     reporting: Reporting,
     /// Reply channels of waiting callers, keyed by the ID that the machine returns with its answer.
     replies: BTreeMap<Ticket, Sender<Result<(), String>>>,
@@ -311,7 +308,7 @@ pub fn run(chosen: ChosenConfig, paths: Paths) -> Result<(), String> {
 }
 
 impl Daemon {
-    fn new(
+    pub fn new(
         config: Arc<Config>,
         shared: Arc<Shared>,
         interfaces: Interfaces,
@@ -387,13 +384,13 @@ impl Daemon {
     }
 
     /// Handles all queued messages without blocking.
-    fn drain_messages(&mut self) {
+    pub fn drain_messages(&mut self) {
         while let Ok(message) = self.messages.try_recv() {
             self.handle(message);
         }
     }
 
-    fn handle(&mut self, message: Message) {
+    pub fn handle(&mut self, message: Message) {
         let now = (self.clock)();
         match message {
             Message::Input(input) => self.machine.handle(input, now),

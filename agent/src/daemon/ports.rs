@@ -28,7 +28,7 @@ const INTERVALS: Intervals = Intervals {
 };
 
 /// Sets whether the peer's ports are refused or open.
-pub(super) trait Ports {
+pub trait Ports {
     /// Requests a state, without waiting for it.
     fn set(&self, ports: PeerPorts);
 }

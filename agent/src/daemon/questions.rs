@@ -23,7 +23,7 @@ use crate::observe::evidence;
 const ANSWER_MARGIN: Duration = Duration::from_secs(15);
 
 /// Starts queries and other background work without blocking.
-pub(super) trait Questions {
+pub trait Questions {
     /// Asks the peer for its report. The answer arrives as [`Input::PeerAnswered`].
     fn ask_peer(&self);
     /// Asks Pacemaker for the peer's state. The answer arrives as [`Input::PacemakerAnswered`].
@@ -84,7 +84,7 @@ impl QuestionThreads {
 
 /// Whether this node's configuration must be pushed to the peer, which compares it with its own. An idle voter never
 /// polls, so it would not fetch it.
-pub(super) fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
+pub fn lacks_configuration(answer: &Response, facts: &Facts) -> bool {
     match answer {
         Response::Report(report) => report.peer_config_digest.as_ref() != Some(&digest(facts)),
         Response::Stopped
@@ -231,7 +231,7 @@ impl Questions for QuestionThreads {
 }
 
 /// Reads the peer's report from its answer.
-pub(super) fn read_report(answer: Result<Response, String>) -> Result<Box<Report>, String> {
+pub fn read_report(answer: Result<Response, String>) -> Result<Box<Report>, String> {
     match answer? {
         Response::Report(report) => Ok(Box::new(report)),
         Response::Refused { reason } => Err(reason),

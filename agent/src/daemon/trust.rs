@@ -22,7 +22,7 @@ pub struct CopyTrust {
 
 impl CopyTrust {
     /// Reads the record. An unreadable record is an error, and never taken for a missing one: it may hold a doubt.
-    pub(super) fn read(paths: &Paths) -> Result<Self, store::Error> {
+    pub fn read(paths: &Paths) -> Result<Self, store::Error> {
         Ok(Self {
             trust: Trust::read(&paths.trust())?.unwrap_or_default(),
             skipped: None,

@@ -10,7 +10,7 @@ use super::{Daemon, reporting};
 
 impl Daemon {
     /// Carries out actions until the machine has none: then it waits for a message, the worker or the clock.
-    pub(super) fn turn(&mut self) {
+    pub fn turn(&mut self) {
         loop {
             // Pacemaker may have asked for something else in the meantime.
             self.drain_messages();

@@ -32,7 +32,7 @@ use crate::observe::split_brain::NodeContext;
 
 /// A job for the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Job {
+pub enum Job {
     /// Observe this node.
     Observe,
     /// Execute this task.
@@ -63,7 +63,7 @@ pub enum JobResult {
 }
 
 /// The worker's queue. Jobs run in the order in which they were added.
-pub(super) trait Jobs {
+pub trait Jobs {
     /// Adds a job, without waiting for it.
     fn add(&mut self, job: Job);
 }
@@ -124,9 +124,9 @@ fn next_job(jobs: &Receiver<Job>, worker: &mut Worker) -> Option<Job> {
 
 /// Runs the jobs.
 #[derive(Debug)]
-pub(super) struct Worker {
+pub struct Worker {
     /// Executes the steps.
-    pub(super) actor: Actor,
+    pub actor: Actor,
     trust: CopyTrust,
     observer: Observer,
     split_brains: SplitBrainEnds,
@@ -136,7 +136,7 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(actor: Actor, trust: CopyTrust, shared: Arc<Shared>) -> Self {
+    pub fn new(actor: Actor, trust: CopyTrust, shared: Arc<Shared>) -> Self {
         Self {
             actor,
             trust,
@@ -148,7 +148,7 @@ impl Worker {
     }
 
     /// Writes the end of the last step to the journal, as no other step follows.
-    pub(super) fn flush_journal(&mut self) {
+    pub fn flush_journal(&mut self) {
         if std::mem::take(&mut self.unwritten) {
             if let Err(error) = self.actor.write_journal() {
                 tracing::warn!("cannot record the end of the last step: {error}");
@@ -157,7 +157,7 @@ impl Worker {
     }
 
     /// Runs a job. Returns its result if the loop waits for one.
-    pub(super) fn run(&mut self, job: &Job, progress: &mut Progress<'_>) -> Option<JobResult> {
+    pub fn run(&mut self, job: &Job, progress: &mut Progress<'_>) -> Option<JobResult> {
         match job {
             Job::Observe => {
                 let observed = self
@@ -212,7 +212,7 @@ impl Worker {
         }
     }
 
-    pub(super) fn run_task(
+    pub fn run_task(
         &mut self,
         task: &Task,
         progress: &mut Progress<'_>,

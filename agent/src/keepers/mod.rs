@@ -22,6 +22,8 @@ mod late_disk;
 pub mod lead;
 mod links;
 mod logged;
+#[cfg(any(test, feature = "testing"))]
+pub mod place;
 pub mod quorum;
 mod relief;
 mod resolution;

@@ -2,56 +2,19 @@
 
 use std::fs;
 
-use two_node_ha_command::Runner;
 use two_node_ha_command::scripted::Scripted;
 use two_node_ha_config::VolumeKind::{Datastore, Storage};
 use two_node_ha_host::holder;
 use two_node_ha_pacemaker::lock;
-use two_node_ha_peer::client::Peer;
 use two_node_ha_planner::keepers::corosync::{Start, UNITS};
 use two_node_ha_planner::keepers::{Next, Step, storage::Step as OfStorage};
 use two_node_ha_planner::world;
 
 use super::keeper::{Context, Decide, Keeper};
+pub use super::place::Place;
 use super::*;
 use crate::act::Error;
 use crate::act::tests::Nobody;
-
-pub struct Place {
-    pub config: Config,
-    pub paths: Paths,
-    pub board: Arc<Board>,
-}
-
-impl Place {
-    pub fn new(config: &Config, paths: &Paths) -> Self {
-        Self {
-            config: config.clone(),
-            paths: paths.clone(),
-            board: Arc::new(Board::new(config)),
-        }
-    }
-
-    pub fn outside<'a>(&self, runner: &'a dyn Runner, peer: &'a dyn Peer) -> Outside<'a> {
-        Outside {
-            runner,
-            peer,
-            network: &[],
-            find_device: &|_, _| None,
-        }
-    }
-
-    pub fn context<'a>(&'a self, outside: &'a Outside<'a>) -> Context<'a> {
-        Context {
-            config: &self.config,
-            paths: &self.paths,
-            board: &self.board,
-            outside,
-            view: None,
-            now: Duration::ZERO,
-        }
-    }
-}
 
 /// One turn without the loop's pauses. Returns false if the keeper rests.
 pub fn play<K: Keeper>(keeper: &mut K, cx: &Context<'_>) -> bool {

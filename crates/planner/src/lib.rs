@@ -23,9 +23,6 @@ pub mod split_brain;
 mod step;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-#[path = "../tests/two_nodes/mod.rs"]
-mod two_nodes;
 pub mod workloads;
 #[cfg(any(test, feature = "world"))]
 pub mod world;

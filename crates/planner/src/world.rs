@@ -1,6 +1,9 @@
 //! Observations for tests, in this crate and in those that use it.
 #![allow(clippy::unwrap_used, reason = "a supply of tests")]
 
+pub mod relief;
+pub mod workloads;
+
 use std::collections::BTreeMap;
 
 use two_node_ha_config::{Config, Host, parse};

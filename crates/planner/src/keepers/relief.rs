@@ -172,5 +172,4 @@ pub fn decide(view: &Option<View>) -> Next<TakeOver> {
 }
 
 #[cfg(test)]
-#[path = "../../tests/relief/mod.rs"]
-pub(crate) mod tests;
+mod tests;

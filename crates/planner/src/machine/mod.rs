@@ -18,8 +18,8 @@ mod ports;
 mod reads;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-pub(crate) mod timeless;
+#[cfg(any(test, feature = "world"))]
+pub mod timeless;
 mod turn;
 mod watches;
 

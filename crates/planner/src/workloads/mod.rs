@@ -6,8 +6,6 @@
 //! its node was off is never started again, and every other step is refused if its object has changed.
 
 mod evidence;
-#[cfg(test)]
-pub(crate) mod explore;
 mod idle_leases;
 mod lingering;
 mod progress;

@@ -4,36 +4,7 @@ use two_node_ha_config::PodFailover::{Fenced, Never};
 
 use super::WorkloadStep::{Close, Delete, Mark, Release, SetUnready, Terminate, Unmark};
 use super::*;
-
-/// A ready pod, whose controller is named by the first letter.
-pub(super) fn pod(name: &str, node: &str) -> Pod {
-    Pod {
-        namespace: "shop".into(),
-        name: name.into(),
-        uid: format!("{name} on {node}"),
-        node: node.into(),
-        controller: Controller::Replaces(name[..1].into()),
-        ready: true,
-        ..Pod::default()
-    }
-}
-
-/// As alpha sees the cluster, with this taint on beta.
-pub(super) fn view(taint: Taint, pods: &[Pod]) -> View {
-    let node = |name: &str, taint| {
-        Some(KubeNode {
-            name: name.into(),
-            taint,
-            ready: false,
-        })
-    };
-    View {
-        here: node("alpha", Taint::Absent),
-        peer: node("beta", taint),
-        pods: pods.to_vec(),
-        ..View::default()
-    }
-}
+use crate::world::workloads::{pod, view};
 
 fn terminating(name: &str, node: &str, grace: u64) -> Pod {
     Pod {

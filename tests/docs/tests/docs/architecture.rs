@@ -116,7 +116,9 @@ fn test_only_code_is_built_into_no_program() {
 
 #[test]
 fn every_invariant_has_its_tests_and_each_of_them_exists() {
-    let sources: Vec<String> = files(".rs")
+    let mut sources = files(".rs");
+    walk(&repository().join("tests"), ".rs", &mut sources);
+    let sources: Vec<String> = sources
         .iter()
         .map(|path| std::fs::read_to_string(path).expect("a readable source"))
         .collect();
@@ -189,8 +191,6 @@ fn the_planner_has_no_thread_no_clock_no_process_and_no_file() {
     let room = repository().join("crates/planner/src");
     let mut sources = Vec::new();
     walk(&room, ".rs", &mut sources);
-    // The exploration of both nodes is a test, with threads of its own.
-    sources.retain(|path| !path.to_string_lossy().contains("/two_nodes/"));
     assert!(sources.len() > 20);
     for path in sources {
         let text = std::fs::read_to_string(&path).expect("a readable source");

@@ -22,7 +22,9 @@ fn find_programs() -> Vec<Vec<PathBuf>> {
         .skip(1)
         .step_by(2);
     let programs = members.map(|member| {
-        let entries = list(&repository().join(member).join("tests")).into_iter();
+        let member = repository().join(member);
+        // A bench is its crate's only program.
+        let entries = list(&member.join("tests")).into_iter().chain([member]);
         let roots = entries.map(|path| {
             if path.is_dir() {
                 path.join("main.rs")
@@ -92,7 +94,10 @@ fn no_test_prints_a_skip_which_cargo_would_hide() {
         "generator",
         "hooks",
         "packaging",
+        "tests/crash",
+        "tests/explore",
         "tests/lab",
+        "tests/model",
     ];
     let files = folders.map(|folder| find_rust_files(&repository().join(folder)));
     assert!(files.iter().all(|found| !found.is_empty()));
