@@ -12,6 +12,7 @@ pub mod keepers;
 mod observe;
 mod storage;
 mod thread;
+pub mod trust;
 mod view;
 mod workloads;
 

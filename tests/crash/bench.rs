@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use two_node_ha_agent::act::Actor;
 use two_node_ha_agent::daemon::shared::Shared;
-use two_node_ha_agent::daemon::trust::CopyTrust;
 use two_node_ha_agent::daemon::worker::{Job, Jobs, Worker};
 use two_node_ha_agent::daemon::{Daemon, Interfaces, Message};
+use two_node_ha_agent::trust::CopyTrust;
 use two_node_ha_command::Interrupt;
 use two_node_ha_config::{Config, Distribution, Host, parse};
 use two_node_ha_disk::power;

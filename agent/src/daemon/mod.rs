@@ -33,7 +33,6 @@ mod takeover_history;
 #[cfg(test)]
 mod tests;
 mod thrashing;
-pub mod trust;
 mod turn;
 pub mod worker;
 
@@ -63,6 +62,7 @@ use two_node_ha_protocol::control::Response;
 use crate::act::Actor;
 use crate::keepers;
 use crate::thread::spawn;
+use crate::trust::CopyTrust;
 use crate::view::{Follower, Source};
 use configuration::ConfigSource;
 use datastore_monitor::DatastoreMonitor;
@@ -73,7 +73,6 @@ use ports::Ports;
 use questions::{QuestionThreads, Questions};
 use reporting::Reporting;
 use shared::Shared;
-use trust::CopyTrust;
 use worker::{Job, JobResult, Jobs, Worker};
 
 /// A message to the loop.

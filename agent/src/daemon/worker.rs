@@ -23,12 +23,12 @@ use two_node_ha_protocol::control::Response;
 use super::Message;
 use super::observer::Observer;
 use super::shared::Shared;
-use super::trust::CopyTrust;
 use crate::act::split_brain::Executor;
 use crate::act::split_brain::copy::Copies;
 use crate::act::{Actor, Error, Progress};
 use crate::observe::evidence::SplitBrainEnds;
 use crate::observe::split_brain::NodeContext;
+use crate::trust::CopyTrust;
 
 /// A job for the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]

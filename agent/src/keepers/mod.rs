@@ -135,7 +135,8 @@ pub fn start(
         }
     })?;
     watch_marks(config, paths, Arc::clone(board))?;
-    crate::view::encryption::watch(Arc::clone(board))?;
+    let told = Arc::clone(board);
+    crate::view::encryption::watch(move |source| told.note_change(source))?;
     let told = Arc::clone(board);
     crate::view::network::watch(config, move |source| told.note_change(source))?;
     for mut keeper in all {

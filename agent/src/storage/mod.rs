@@ -37,9 +37,9 @@ use two_node_ha_planner::observation::Mount;
 use two_node_ha_planner::printable::printable;
 use two_node_ha_protocol::storage::{ClaimsOrder, Order, Usage};
 
-use crate::daemon::trust::CopyTrust;
 use crate::keepers::{Board, Name};
 use crate::thread::{locked, spawn};
+use crate::trust::CopyTrust;
 use claims_thread::ClaimsMessage;
 use replica::ReplicaMessage;
 

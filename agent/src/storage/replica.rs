@@ -10,8 +10,8 @@ use two_node_ha_drbd::CopyEvent;
 
 use super::{Reply, StorageState};
 use crate::act::drbd_reconnect;
-use crate::daemon::trust::CopyTrust;
 use crate::keepers::storage::lift_foreign_bans;
+use crate::trust::CopyTrust;
 
 pub enum ReplicaMessage {
     News(CopyEvent),

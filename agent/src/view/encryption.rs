@@ -1,16 +1,14 @@
 //! Follows the kernel's reports of IPsec's keys and policies, which other programs can remove.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use two_node_ha_network::encryption::Changes;
 
 use super::Source;
-use crate::keepers::Board;
 use crate::thread::spawn;
 
 /// A kernel without IPsec has nothing to report.
-pub fn watch(board: Arc<Board>) -> Result<(), String> {
+pub fn watch(tell: impl Fn(Source) + Send + 'static) -> Result<(), String> {
     let changes = match Changes::follow() {
         Ok(changes) => changes,
         Err(error) => {
@@ -23,7 +21,7 @@ pub fn watch(board: Arc<Board>) -> Result<(), String> {
             if changes.wait().is_err() {
                 std::thread::sleep(Duration::from_secs(1));
             }
-            board.note_change(Source::Encryption);
+            tell(Source::Encryption);
         }
     })
 }

@@ -49,7 +49,7 @@ const OF_THE_DATASTORE: &[&str] = &[
 const SHARED: &[&str] = &[
     "agent/src/act/drbd_reconnect.rs",
     "agent/src/act/split_brain/",
-    "agent/src/daemon/trust.rs",
+    "agent/src/trust.rs",
     "agent/src/keepers/disk",
     "agent/src/keepers/storage.rs",
     "agent/src/storage/",

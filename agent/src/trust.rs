@@ -104,7 +104,7 @@ impl CopyTrust {
     }
 
     /// Records a doubt that only the peer has so far.
-    pub(super) fn peer_doubts(&mut self, theirs: &Doubt, paths: &Paths, config: &Config) {
+    pub(crate) fn peer_doubts(&mut self, theirs: &Doubt, paths: &Paths, config: &Config) {
         let before = self.trust.clone();
         let nodes = [
             node_name(config, CopySide::Here),
