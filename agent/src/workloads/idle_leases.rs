@@ -95,19 +95,29 @@ mod tests {
     #[test]
     fn a_lease_that_only_a_watch_shows_as_idle_is_not_released() {
         let config = two_node_ha_planner::world::microk8s_config();
-        let cluster = crate::view::kubernetes::tests::Cluster::start(config.clone());
         let lease = |name: &str, version: u32| json!({"metadata": {"name": name, "resourceVersion": version.to_string()}, "spec": {"holderIdentity": "haone_1", "renewTime": "2002-01-01T00:00:00Z"}});
-        let (nodes, mut idle) = ((&config.nodes[0], &config.nodes[1]), IdleLeases::default());
-        (cluster.server.lock()).put("leases", &lease("kube-scheduler", 0));
-        for turn in 1..6 {
-            look(&cluster.watch(), nodes, Situation::default(), &mut idle).unwrap();
-            cluster.wait_for_watches(1);
-            cluster.put_unseen("leases", &lease("kube-scheduler", turn));
-            let other = lease(&format!("apiserver-{turn}"), turn);
-            cluster.server.lock().put("leases", &other);
-            cluster.wait_for_change();
+        for is_renewed_unseen in [true, false] {
+            let cluster = crate::view::kubernetes::tests::Cluster::start(config.clone());
+            let (nodes, mut idle) = ((&config.nodes[0], &config.nodes[1]), IdleLeases::default());
+            (cluster.server.lock()).put("leases", &lease("kube-scheduler", 0));
+            for turn in 1..5 {
+                look(&cluster.watch(), nodes, Situation::default(), &mut idle).unwrap();
+                cluster.wait_for_watches(1);
+                if is_renewed_unseen {
+                    cluster.put_unseen("leases", &lease("kube-scheduler", turn));
+                }
+                let other = lease(&format!("apiserver-{turn}"), turn);
+                cluster.server.lock().put("leases", &other);
+                cluster.wait_for_change();
+            }
+            let mut changes = cluster.server.lock().requests.clone();
+            changes.retain(|one| !one.starts_with("GET"));
+            assert_eq!(
+                changes.len(),
+                usize::from(!is_renewed_unseen),
+                "{changes:?}"
+            );
+            assert!(changes.iter().all(|one| one.ends_with("/kube-scheduler")));
         }
-        let requests = &cluster.server.lock().requests;
-        assert!(requests.iter().all(|one| one.starts_with("GET")));
     }
 }

@@ -324,8 +324,23 @@ mod tests {
             authority: Vec::new(),
             certificate: Vec::new(),
             key: Vec::new(),
+        })
+        .unwrap();
+        // The first request gets an answer. The second one stays with the kernel, which keeps its connection open.
+        let served = std::thread::spawn(move || {
+            let mut stream = listener.accept().unwrap().0;
+            let mut lines = BufReader::new(&stream).lines();
+            while !lines.next().unwrap().unwrap().is_empty() {}
+            stream.write_all(b"HTTP/1.0 200 OK\r\n\r\nok").unwrap();
+            listener
         });
-        let error = client.unwrap().within(Duration::ZERO).get("/readyz", &[]);
-        assert_eq!(error.unwrap_err().why, "no answer within 0 s");
+        let patient = client.clone().within(Duration::from_secs(120));
+        assert_eq!(patient.get("/readyz", &[]).unwrap(), b"ok");
+        let _silent = served.join().unwrap();
+
+        let (limit, began) = (Duration::from_secs(1), std::time::Instant::now());
+        let error = client.within(limit).get("/readyz", &[]).unwrap_err();
+        assert_eq!(error.why, "no answer within 1 s");
+        assert!(began.elapsed() >= limit, "given up too early");
     }
 }

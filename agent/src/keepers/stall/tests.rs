@@ -200,7 +200,8 @@ fn a_disk_that_completes_drbds_writes_is_left_alone_though_its_counters_stand_st
         node.has_drbd_9 = has_drbd_9;
         for _ in 0..2 * ABANDONED {
             node.drbd_kib += 400;
-            node.turn(PRIMARY);
+            assert_eq!(node.turn(PRIMARY), [""; 0]);
+            assert_eq!(node.conditions(), []);
         }
         assert!(!node.is_reset());
     }

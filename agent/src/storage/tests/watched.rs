@@ -76,7 +76,7 @@ fn scale_of_status() {
         }
     };
     let test = (module_path!(), "scale_of_status");
-    compare(test, make_directories, work, |_, _| ());
+    compare(test, [10, 16], make_directories, work, |_, _| ());
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn scale_of_claims_list() {
         serde_json::to_string(&all).unwrap();
     };
     let test = (module_path!(), "scale_of_claims_list");
-    compare(test, make_directories, work, |_, _| ());
+    compare(test, [3, 9], make_directories, work, |_, _| ());
 }
 
 #[test]
@@ -107,5 +107,5 @@ fn scale_of_weighing_a_move() {
         assert_eq!(stakes.served_after, survey.claims.len());
     };
     let test = (module_path!(), "scale_of_weighing_a_move");
-    compare(test, |_, _| (), work, |_, _| ());
+    compare(test, [4, 10], |_, _| (), work, |_, _| ());
 }

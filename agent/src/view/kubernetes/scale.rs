@@ -1,6 +1,6 @@
 //! What some work costs with 500 pods and 200 claims, against 50 and 20. `make bench-kubernetes` prints it.
 //!
-//! Each run is a process of its own, so that the server's time and memory do not count. Times and requests are only printed.
+//! Each run is a process of its own, so that the server's time and memory do not count. Times are only printed.
 
 use std::path::Path;
 use std::process::Command;
@@ -68,9 +68,10 @@ fn read_processor() -> f64 {
 }
 
 /// Call it from the test of this name. `prepare` gets the storage's mount point, and `check` the server after the work,
-/// each with the number of claims.
+/// each with the number of claims. `most_requests` is the limit for each size; a list takes a request for each page.
 pub fn compare(
     (module, test): (&str, &str),
+    most_requests: [usize; 2],
     prepare: impl Fn(&Path, usize),
     work: impl FnOnce(&Config, &Paths),
     check: impl Fn(&Served, usize),
@@ -85,7 +86,7 @@ pub fn compare(
         let costs = json!([times[0], times[1], peak, data]);
         return std::fs::write(Path::new(&root).join("costs"), costs.to_string()).unwrap();
     }
-    let run = |size: [usize; 2]| {
+    let run = |(size, most_requests): ([usize; 2], usize)| {
         let root = tempfile::tempdir().unwrap();
         let (config, paths) = configure(root.path());
         let (server, point) = (Server::start(&config, &paths), root.path().join("mnt"));
@@ -98,11 +99,14 @@ pub fn compare(
         let costs = std::fs::read(root.path().join("costs")).expect(&said);
         let mut costs: Vec<f64> = serde_json::from_slice(&costs).unwrap();
         check(&server.lock(), size[1]);
-        costs.push(server.lock().requests.len() as f64);
+        let requests = &server.lock().requests;
+        assert!(requests.len() <= most_requests, "{size:?}: {requests:#?}");
+        costs.push(requests.len() as f64);
         costs
     };
     let rounds = std::env::var_os("TWO_NODE_HA_TEST_ALL").map_or(1, |_| 3);
-    let runs = Vec::from_iter((0..rounds).map(|_| [[50, 20], [500, 200]].map(run)));
+    let sizes = [([50, 20], most_requests[0]), ([500, 200], most_requests[1])];
+    let runs = Vec::from_iter((0..rounds).map(|_| sizes.map(run)));
     println!("\n{test}, medians of {rounds}:");
     for (nth, unit) in UNITS.into_iter().enumerate() {
         let [small, large] = [0, 1].map(|size| {

@@ -170,6 +170,8 @@ fn scale_of_eviction() {
     let check = |served: &Served, claims| assert_eq!(served.count("pods"), claims * 3 / 2);
     compare(
         (module_path!(), "scale_of_eviction"),
+        // Two for each pod, and the lists of as many turns as a busy machine needs.
+        [150, 1200],
         |_, _| (),
         work,
         check,
