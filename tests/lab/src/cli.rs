@@ -1,6 +1,8 @@
 //! Command line: what a person can ask of the lab.
 
 mod nodes;
+#[cfg(test)]
+mod tiers;
 
 use crate::client::Lab;
 use crate::cluster::{NODES, Node};
