@@ -22,6 +22,9 @@ use two_node_ha_repository::{Error, Restic};
 
 pub const POD: &str = "00000000-0000-0000-0000-000000000001";
 
+/// An empty repository whose password costs restic no time.
+const EMPTY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/empty");
+
 pub struct Site {
     pub root: tempfile::TempDir,
     pub paths: Paths,
@@ -62,7 +65,8 @@ impl Site {
             [ -z \"$TWO_NODE_HA_TEST_RESTIC\" ] || mount --bind \"$TWO_NODE_HA_TEST_RESTIC\" /usr/bin/restic
             truncate -s {size} image; mkfs.xfs -q image; mount -o loop image mnt/drbd1; mkdir mnt/drbd1/claims
             groups=$(findmnt -fnt cgroup2 -o TARGET); own=$(mktemp -d $groups/two-node-ha-test.XXXXXX); ln -s $own sys/fs/cgroup
-            umask 077; echo secret >password; restic init"));
+            umask 077; echo secret >password
+            mkdir repo/data repo/index repo/locks repo/snapshots; cp -r '{EMPTY}/.' repo"));
         for name in claims {
             let data = format!("mnt/drbd1/claims/{name}/data");
             site.run(&format!("mkdir -p {data}; ln -s {data} {name}"));
