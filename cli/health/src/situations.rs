@@ -1,4 +1,5 @@
 //! `PairStatus` fixtures for tests.
+#![allow(clippy::unwrap_used, reason = "a supply of tests")]
 
 use std::time::Duration;
 
