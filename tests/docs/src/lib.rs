@@ -28,7 +28,18 @@ pub fn read(path: &str) -> String {
 }
 
 /// The directories of the programs' sources, which contain their messages.
-const SOURCES: [&str; 5] = ["agent/src", "cli", "generator/src", "hooks/src", "crates"];
+const SOURCES: [&str; 10] = [
+    "agent/src",
+    "cli/data/src",
+    "cli/health/src",
+    "cli/procedures/src",
+    "cli/raft/src",
+    "cli/site/src",
+    "cli/src",
+    "generator/src",
+    "hooks/src",
+    "crates",
+];
 
 /// Every source of the programs with its text, in which a string that goes on in the next line is in one
 /// piece, and its quotes are without a backslash.

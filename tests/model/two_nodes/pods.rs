@@ -2,7 +2,7 @@
 //! machine says when its kubelet starts.
 //!
 //! An agent is taken to ask Pacemaker at the earliest moment, since a later question only spends more fencings. Requests
-//! that arrive late are explored in [`crate::workloads`].
+//! that arrive late are explored in [`crate::pod_failover`].
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! ARCHITECTURE.md says what stands.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use two_node_ha_docs::{read, repository};
@@ -9,12 +9,12 @@ const PAGE: &str = "ARCHITECTURE.md";
 const TABLES: &str = "docs/internals.md";
 
 /// The rows of the table below a heading, each as its cells.
-fn table(heading: &str) -> Vec<Vec<String>> {
-    let page = read(TABLES);
+fn table(file: &str, heading: &str) -> Vec<Vec<String>> {
+    let page = read(file);
     let section = page
         .split("\n## ")
         .find(|section| section.starts_with(heading))
-        .unwrap_or_else(|| panic!("{TABLES} has no section {heading}"));
+        .unwrap_or_else(|| panic!("{file} has no section {heading}"));
     let rows = section.lines().filter(|line| line.starts_with('|'));
     rows.skip(2)
         .map(|row| {
@@ -58,29 +58,50 @@ fn uses(room: &str) -> BTreeSet<String> {
     names.collect()
 }
 
+/// The crates of the map from the top down, each with the text of its row.
+fn read_map() -> Vec<(String, String)> {
+    let rows = table(PAGE, "The map").into_iter();
+    rows.filter(|row| row[0].starts_with('`'))
+        .map(|row| (row[0].trim_matches('`').to_owned(), row[1].clone()))
+        .collect()
+}
+
 #[test]
-fn every_crate_uses_what_the_page_says_and_nothing_else() {
-    let mut told = BTreeMap::new();
-    for row in table("Crates") {
-        let [room, _, used] = &row[..] else {
-            panic!("{row:?}");
-        };
-        let used = used.split(", ").filter(|name| !name.is_empty());
-        told.insert(
-            room.trim_matches('`').to_owned(),
-            used.map(str::to_owned).collect::<BTreeSet<_>>(),
-        );
+fn the_map_has_every_crate_above_those_that_it_uses() {
+    let map = read_map();
+    let mut below = BTreeSet::new();
+    for (room, _) in map.iter().rev() {
+        let upward = &uses(room) - &below;
+        assert!(upward.is_empty(), "{room} uses {upward:?}");
+        below.extend(room.rsplit('/').next().map(str::to_owned));
     }
-    let mut real = BTreeMap::new();
-    for manifest in files("Cargo.toml") {
-        let room = manifest.parent().expect("a directory");
-        let room = room.strip_prefix(repository()).expect("below it");
-        let room = room.to_string_lossy().into_owned();
-        if !room.ends_with("fuzz") {
-            real.insert(room.clone(), uses(&room));
+    let mut real = BTreeSet::from_iter(files("Cargo.toml"));
+    real.retain(|manifest| !manifest.ends_with("fuzz/Cargo.toml"));
+    let told = map.iter().map(|(room, _)| format!("{room}/Cargo.toml"));
+    assert_eq!(real, told.map(|path| repository().join(path)).collect());
+}
+
+#[test]
+fn the_map_leads_to_every_command_and_every_keeper() {
+    let list = |folder: &str| {
+        let entries = std::fs::read_dir(repository().join(folder));
+        let paths = entries.into_iter().flatten().map(|one| one.unwrap().path());
+        let names = paths.map(|path| path.file_stem().unwrap().to_string_lossy().into_owned());
+        BTreeSet::from_iter(names.filter(|name| name != "mod" && name != "tests"))
+    };
+    let mut count = 0;
+    for (room, text) in read_map() {
+        for command in list(&format!("{room}/src/commands")) {
+            let name = format!("`{}`", command.replace('_', "-"));
+            assert!(text.contains(&name), "the row of {room} lacks {name}");
+            count += 1;
         }
     }
-    assert_eq!(told, real);
+    assert!(count > 30, "{count}");
+    let file_of = |row: &Vec<String>| Some(row[0].rsplit('`').nth(1)?.replace(".rs", ""));
+    let keepers = BTreeSet::from_iter(table(PAGE, "Keepers").iter().filter_map(file_of));
+    assert_eq!(keepers, list("crates/planner/src/keepers"));
+    assert!(keepers.is_subset(&list("agent/src/keepers")));
 }
 
 #[test]
@@ -122,7 +143,7 @@ fn every_invariant_has_its_tests_and_each_of_them_exists() {
         .iter()
         .map(|path| std::fs::read_to_string(path).expect("a readable source"))
         .collect();
-    let rows = table("Invariants");
+    let rows = table(TABLES, "Invariants");
     let names: Vec<&str> = rows.iter().map(|row| row[0].as_str()).collect();
     let all: Vec<String> = (1..=18).map(|number| format!("I{number}")).collect();
     assert_eq!(names, all);
@@ -146,12 +167,14 @@ fn every_invariant_has_its_tests_and_each_of_them_exists() {
 
 #[test]
 fn every_invariant_that_the_code_names_is_in_the_page() {
-    let known: BTreeSet<String> = table("Invariants")
+    let known: BTreeSet<String> = table(TABLES, "Invariants")
         .iter()
         .map(|row| row[0].clone())
         .collect();
     let mut named = BTreeSet::new();
-    for path in files(".rs") {
+    let mut sources = files(".rs");
+    walk(&repository().join("tests/crash"), ".rs", &mut sources);
+    for path in sources {
         let text = std::fs::read_to_string(&path).expect("a readable source");
         for line in text.lines() {
             let line = line.trim_start();

@@ -155,7 +155,7 @@ pub fn follow(before: &World, next: &mut Next, witness: &mut Witness, agents: &A
     }
 }
 
-/// An agent is taken to ask Pacemaker at once. Those that ask late are explored in [`crate::workloads`].
+/// An agent is taken to ask Pacemaker at once. Those that ask late are explored in [`crate::pod_failover`].
 fn follow_ledger(before: &World, next: &mut Next, n: N, saw_member: &mut bool, agents: &Agents) {
     let (was, node) = (&before.nodes[n], &mut next.world.nodes[n]);
     let is_told =

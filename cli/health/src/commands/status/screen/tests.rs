@@ -1,5 +1,5 @@
 //! The screens of the situations that an administrator meets, kept as `cli/health/tests/screens/NAME.txt`;
-//! `UPDATE_GOLDEN=1 cargo test -p two-node-ha screens` writes them anew.
+//! `UPDATE_GOLDEN=1 cargo test -p two-node-ha-health screens` writes them anew.
 
 use std::path::Path;
 
