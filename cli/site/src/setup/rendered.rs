@@ -5,14 +5,17 @@ pub mod secret;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 use two_node_ha_config::Config;
 use two_node_ha_render::drbd::{self, Generation};
 
 /// Renders DRBD's resource file for the given DRBD version, or else for the version that runs here.
 pub fn drbd(config: &Config, generation: Option<Generation>, secret: Option<&str>) -> String {
-    let running = || running_drbd().unwrap_or(Generation::V84);
-    drbd::render(config, generation.unwrap_or_else(running), secret)
+    // Without a loaded module, the question starts several programs.
+    static RUNNING: LazyLock<Generation> =
+        LazyLock::new(|| running_drbd().unwrap_or(Generation::V84));
+    drbd::render(config, generation.unwrap_or_else(|| *RUNNING), secret)
 }
 
 /// The version (8.4 or 9) of the DRBD module that is loaded, or that would be loaded.
