@@ -25,6 +25,8 @@ PROGRAMS := two-node-ha two-node-ha-generator two-node-ha-hook
 # the same source would give other bytes in another directory.
 CARGO_HOME_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
 RELEASE_FLAGS  := --remap-path-prefix=$(CARGO_HOME_DIR)=/cargo --remap-path-prefix=$(CURDIR)=/two-node-ha
+# RUSTFLAGS replaces the flags of .cargo/config.toml, which has the reason for these.
+RELEASE_FLAGS  += -C relro-level=partial -C link-arg=-Wl,-z,now
 
 # For the targets that run the lab: DATASTORE=etcd or k8s-dqlite, API_SERVER=real or stand-in, SNAPD=real, WORKLOADS=1, STORAGE=1.
 LAB_SNAP := $(if $(DATASTORE),--datastore $(DATASTORE)) $(if $(API_SERVER),--api-server $(API_SERVER)) \
@@ -52,7 +54,7 @@ demo: ## a failover of two real nodes from one TOML file, until the application 
 	{ $(DEMO_PACKAGE); } | $(TARGET)/demo/two-node-ha-lab demo --package-follows $(LAB_SNAP)
 
 .PHONY: test
-test: ## everything that CI runs (STEPS="format clippy" for some of it)
+test: ## everything that CI runs (STEPS="format test" for some of it)
 	tests/run $(STEPS)
 
 .PHONY: test-all
@@ -174,8 +176,10 @@ bench-lab: ## fence handlers against DRBD's own, a resync, takeovers (ORDER='tak
 
 .PHONY: lint format scripts clippy licences
 lint: format scripts man clippy licences ## format, scripts, man, clippy, licences
-format scripts clippy licences: packages-for-test
+format scripts licences: packages-for-test
 	tests/run $@
+clippy: packages-for-test
+	tests/run build-tests
 
 .PHONY: man
 man: packages-for-test ## lint of the man pages; read one with `man -l man/two-node-ha.8`

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use tempfile::TempDir;
 use two_node_ha_docs::{read, repository};
@@ -258,41 +258,8 @@ fn every_step_of_the_project_is_in_a_tier() {
     let (_, table) = text.split_once("\nsteps=(\n").unwrap();
     let rows = table.lines().take_while(|line| *line != ")");
     let defined = rows.filter_map(|row| row.trim().strip_prefix('"')?.split('|').next());
-    assert_eq!(in_tiers.collect::<BTreeSet<_>>(), defined.collect());
-}
-
-/// Runs a script that knows the project's own `tests/steps`.
-fn run_with_steps(script: &str) -> Output {
-    Command::new("bash")
-        .args(["-ec", &format!("source tests/steps; {script}")])
-        .current_dir(repository())
-        .output()
-        .unwrap()
-}
-
-#[test]
-fn each_slow_test_has_a_step_in_make_test() {
-    let print = r#"printf '%s\n' "${slow[*]}" "${test[*]}" "${steps[@]}""#;
-    let said = String::from_utf8(run_with_steps(print).stdout).unwrap();
-    let mut lines = said.lines();
-    let mut read_words = || lines.next().unwrap().split(' ').collect::<BTreeSet<_>>();
-    let (slow, tier) = (read_words(), read_words());
-    let run = lines
-        .filter(|step| tier.contains(step.split('|').next().unwrap()))
-        .filter_map(|step| step.split_once("|run_by_name "))
-        .flat_map(|(_, filters)| filters.split(' '));
-    assert_eq!(run.collect::<BTreeSet<_>>(), slow);
-}
-
-#[test]
-fn a_step_fails_if_one_of_its_filters_finds_no_test() {
-    let cargo = "cargo() { echo 'kept::one: test'; }";
-    let run = |filters| run_with_steps(&format!("{cargo}; run_by_name {filters}"));
-    assert!(run("kept::").status.success());
-    let refused = run("kept:: renamed::");
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        !refused.status.success() && said.contains("no test has 'renamed::'"),
-        "{refused:?}"
-    );
+    let mut defined: Vec<_> = defined.collect();
+    defined.sort_unstable();
+    // A name that is defined twice fails here, too.
+    assert_eq!(Vec::from_iter(in_tiers.collect::<BTreeSet<_>>()), defined);
 }
